@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirnet/weir/internal/offline/denials"
 	"github.com/weirnet/weir/internal/offline/nsgroup"
+	"github.com/weirnet/weir/internal/offline/placement"
 	"github.com/weirnet/weir/internal/offline/proposal"
 	"github.com/weirnet/weir/internal/offline/yamledit"
 	"github.com/weirnet/weir/pkg/offline/simulate"
@@ -85,13 +86,11 @@ func holderFor(a denials.Addition, holders []*holder) (*holder, error) {
 		}
 	}
 
-	isolating := slices.IndexFunc(own, func(h *holder) bool {
-		return h.Isolates(a.Direction) && (a.IsPlain() || !h.isPlain())
-	})
-	if isolating >= 0 {
-		return own[isolating], nil
+	var candidates []placement.Candidate
+	for _, h := range own {
+		candidates = append(candidates, placement.Candidate{Policy: h.Policy, KeepsIsolation: h.neverIsolates(a.Direction)})
 	}
-	if i := slices.IndexFunc(own, func(h *holder) bool { return h.neverIsolates(a.Direction) }); i >= 0 {
+	if i := a.Target.Holder(candidates); i >= 0 {
 		return own[i], nil
 	}
 	return nil, nil
@@ -132,7 +131,7 @@ func (f *Folder) extend(p *place, rules []proposal.Rule) (err error) {
 	return nil
 }
 
-// addPolicies writes a new policy for each workload.
+// addPolicies writes a new policy for each workload and kind.
 func (f *Folder) addPolicies(additions []denials.Addition, holders []*holder, inForce simulate.Sketch) error {
 	taken := map[string]bool{}
 	for _, p := range inForce.Policies {
@@ -142,7 +141,7 @@ func (f *Folder) addPolicies(additions []denials.Addition, holders []*holder, in
 		taken[path.Join(h.written.Namespace, h.written.Name)] = true
 	}
 
-	for _, group := range denials.BySubject(additions) {
+	for _, group := range denials.ByPolicy(additions) {
 		a := group[0]
 		name := proposal.Prefix + a.Name
 		for n := 2; taken[path.Join(a.PolicyNamed(name))]; n++ {
@@ -150,7 +149,7 @@ func (f *Folder) addPolicies(additions []denials.Addition, holders []*holder, in
 		}
 		taken[path.Join(a.PolicyNamed(name))] = true
 
-		policy, err := denials.NewPolicy(name, denials.FitNetworkPolicy(group), group...)
+		policy, err := denials.NewPolicy(name, a.Target.IsNetworkPolicy, group...)
 		if err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/nsgroup"
+	"github.com/weirnet/weir/internal/offline/placement"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/k8s"
@@ -24,9 +25,8 @@ type Addition struct {
 	Name      string // of the workload; it is valid in the names of objects and files
 	Direction types.Direction
 	Comment   string
-	// Isolated says that policies isolate all its pods in the direction, so that one more policy cuts nothing.
-	Isolated bool
-	// Isolates says that it allows nothing, but turns on default deny. All additions for its pods then make one new policy.
+	Target    placement.Target
+	// Isolates says that it allows nothing, but turns on default deny. All additions of its kind for its pods then make one new policy.
 	Isolates bool
 
 	cilium, plain rule // plain is nil if a NetworkPolicy cannot say it
@@ -39,9 +39,6 @@ type Addition struct {
 
 // rule is a member of ingress or egress, as JSON.
 type rule = map[string]any
-
-// IsPlain reports whether a NetworkPolicy can hold the rule.
-func (a Addition) IsPlain() bool { return a.plain != nil }
 
 // IsClusterwide reports whether the rule is for a group of namespaces.
 func (a Addition) IsClusterwide() bool { return a.group != nsgroup.Group{} }
@@ -65,7 +62,7 @@ func objectName(workload string) string {
 	return cmp.Or(strings.Trim(notInName.ReplaceAllString(strings.ToLower(workload), "-"), "-"), "pods")
 }
 
-// rulesFor returns the rules that allow a row in one direction.
+// rulesFor returns the rules that allow a row in one direction. They still lack their targets.
 func (p *planner) rulesFor(row *history.Row, direction types.Direction) ([]Addition, error) {
 	c := &traffic.Connection{Row: *row}
 	if p.callers.includeAsWorld(row) && !row.From.Forwarded { // a client without an address stands for all
@@ -107,6 +104,24 @@ func (p *planner) rulesFor(row *history.Row, direction types.Direction) ([]Addit
 	return all, nil
 }
 
+// placed returns a copy of each addition for every kind of policy that must hold it.
+// isAdmitted says that the NetworkPolicies alone allow its call already.
+func (p *planner) placed(additions []Addition, isAdmitted bool) (all []Addition) {
+	for _, a := range additions {
+		r := placement.Rule{
+			Direction:  a.Direction,
+			Subject:    a.subject,
+			Pods:       p.podsOf(a.subject),
+			IsPlain:    a.plain != nil,
+			IsAdmitted: isAdmitted,
+		}
+		for _, a.Target = range r.Targets(p.Policies.Policies) {
+			all = append(all, a)
+		}
+	}
+	return all
+}
+
 // additionFor returns an addition that still lacks its name, selector and rule.
 func (p *planner) additionFor(c *traffic.Connection, direction types.Direction, object k8s.Object) (a Addition, err error) {
 	policies, err := k8s.Translate(object, k8s.Options{ClusterName: p.Policies.Cluster})
@@ -134,7 +149,6 @@ func (p *planner) additionFor(c *traffic.Connection, direction types.Direction, 
 		Namespace:  owner.Namespace,
 		Direction:  direction,
 		Comment:    spell.Printable(peer) + ", " + origin,
-		Isolated:   p.isolatesAll(policies[0].Subject, direction),
 		subject:    policies[0].Subject,
 		pod:        knownPod{workload: owner},
 		neighbours: p.pods,
@@ -181,7 +195,12 @@ func hasDirection(additions []Addition, direction types.Direction) bool {
 	return slices.ContainsFunc(additions, func(a Addition) bool { return a.Direction == direction })
 }
 
-// NeedsNewPolicy reports whether one of all additions isolates the same pods.
+// sharesPolicy reports whether two additions fit into one new policy.
+func (a Addition) sharesPolicy(other Addition) bool {
+	return a.subject.Key() == other.subject.Key() && a.Target.Key() == other.Target.Key()
+}
+
+// NeedsNewPolicy reports whether it belongs into the policy by which one of all additions isolates its pods.
 func (a Addition) NeedsNewPolicy(all []Addition) bool {
-	return slices.ContainsFunc(all, func(o Addition) bool { return o.Isolates && o.subject.Key() == a.subject.Key() })
+	return slices.ContainsFunc(all, func(o Addition) bool { return o.Isolates && o.sharesPolicy(a) })
 }

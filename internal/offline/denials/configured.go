@@ -67,13 +67,13 @@ func (p *planner) mayAllow(d denial, to []string) bool {
 	isLocal := strings.HasPrefix(call.Service, p.workload.Namespace+"/")
 
 	switch {
-	case d.verdict.Unjudged == nil && len(p.denyingEnds(d)) == 0 && !d.verdict.NeedsName:
+	case p.whyStillDenied(d) == nil && len(p.blockedEnds(d)) == 0 && !d.verdict.NeedsName:
 		return true
 	case call.Host != "" && call.Port == 0:
 		p.warn("%s gets no rule, because its port is not known; write the rule by hand", call)
 	case slices.Contains(to, call.Destination()), isLocal && !call.IsWeak:
 		return true
-	case !d.verdict.NeedsName:
+	case !d.verdict.NeedsName && !p.passes(d):
 		p.warn("%s gets no rule unless you give --to %s", call, call.Destination())
 	}
 	return false

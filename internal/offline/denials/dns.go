@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/internal/offline/staged"
+	"github.com/weirnet/weir/internal/offline/placement"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -82,7 +82,8 @@ func endsByName(e *history.End) (ends []*history.End) {
 
 // lookupRules returns the DNS rules without which toFQDNs would open no address for the client.
 func (p *planner) lookupRules(d denial) (all []Addition, err error) {
-	if staged.MayLookUp(d.verdict, d.To.Names) {
+	names := placement.Lookups(allowedLookups(d.verdict.From.Policy), d.To.Names...)
+	if names == nil {
 		return nil, nil
 	}
 
@@ -106,10 +107,9 @@ func (p *planner) lookupRules(d denial) (all []Addition, err error) {
 		return nil, err
 	}
 
-	// A first DNS rule must not refuse the client's other lookups. Beside an existing one, it must not allow more.
-	allowed := map[string]any{"matchPattern": string(types.AnyName)}
-	if slices.ContainsFunc(d.verdict.From.Policy.Egress.Rules, func(r policy.ResolvedRule) bool { return r.L7 != nil && r.L7.DNS != nil }) {
-		allowed = map[string]any{"matchName": d.To.Names[0]}
+	allowed := map[string]any{"matchName": names[0]}
+	if types.NameMatch(names[0]).IsPattern() {
+		allowed = map[string]any{"matchPattern": names[0]}
 	}
 
 	for _, server := range withBothDNSProtocols(servers) {
@@ -119,12 +119,21 @@ func (p *planner) lookupRules(d denial) (all []Addition, err error) {
 		}
 		for _, a := range additions {
 			a.plain = nil
-			a.Comment = "lookups pass the proxy, so that toFQDNs learns the addresses"
+			a.Comment = placement.LookupComment
 			holderOfPorts(a.cilium)["rules"] = map[string]any{"dns": []any{allowed}}
 			all = append(all, a)
 		}
 	}
 	return all, nil
+}
+
+func allowedLookups(client *policy.SelectorPolicy) (names []types.NameMatch) {
+	for _, r := range client.Egress.Rules {
+		if r.L7 != nil {
+			names = append(names, r.L7.DNS...)
+		}
+	}
+	return names
 }
 
 // nameServers returns the lookups that the client may make, or has tried of late.
@@ -148,11 +157,12 @@ func (p *planner) nameServers(lookups []*traffic.Connection) (servers []*traffic
 }
 
 // withoutPlainLookups drops a rule for a name server if another one allows every query to it.
+// A NetworkPolicy keeps its rule, because another engine does not read the other one.
 func withoutPlainLookups(additions []Addition) []Addition {
 	everyQuery := map[string]any{"dns": []any{map[string]any{"matchPattern": string(types.AnyName)}}}
 
 	return slices.DeleteFunc(slices.Clone(additions), func(a Addition) bool {
-		if a.hasRequests() || holderOfPorts(a.cilium) == nil {
+		if a.Target.IsNetworkPolicy || a.hasRequests() || holderOfPorts(a.cilium) == nil {
 			return false
 		}
 		proxied := runtime.DeepCopyJSON(a.cilium)

@@ -7,8 +7,9 @@
 // For "weir policy learn", Request.Opening writes the policy that lets a workload's calls pass, and Request.Learn
 // treats these calls as denials.
 //
-// A new policy is a NetworkPolicy if that kind can hold the rules and all its pods are isolated already. With a saved
-// history, an end that the known policies do not isolate gets a rule only if it has recorded a denial.
+// Package placement chooses the kind of each rule. An end also gets a rule if only the NetworkPolicies alone deny
+// there, unless the cluster is known to have no other engine. With a saved history, an end that the known policies do
+// not isolate gets a rule only if it has recorded a denial.
 //
 // "weir policy suggest --denied" judges by the policies in force together with those of --into, so a second run adds
 // nothing.

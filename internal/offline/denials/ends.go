@@ -3,10 +3,13 @@ package denials
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/learning"
+	"github.com/weirnet/weir/internal/offline/blocked"
 	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/pkg/offline/replay"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
@@ -24,6 +27,27 @@ func (p *planner) denyingEnds(d denial) (ends []*explain.Judgement) {
 		}
 	}
 	return ends
+}
+
+// blockedEnds returns the verdicts of the ends at which the NetworkPolicies alone deny, unless nothing but Weir enforces them.
+func (p *planner) blockedEnds(d denial) []*explain.Judgement {
+	if p.Engine.IsAbsent {
+		return nil
+	}
+	return blocked.Ends(d.plain)
+}
+
+// isAdmitted reports whether the NetworkPolicies alone allow a connection in a direction.
+func (d denial) isAdmitted(direction types.Direction) bool {
+	j := judgementOf(d.plain, direction)
+	return d.plain.Unjudged == nil && j != nil && j.Verdict == types.Allow
+}
+
+func judgementOf(v replay.Verdict, direction types.Direction) *explain.Judgement {
+	if direction == types.Ingress {
+		return v.Ingress
+	}
+	return v.Egress
 }
 
 // additionsFor returns no addition if the policies allow the connection. The error says why it must stay denied.
@@ -53,15 +77,36 @@ func (p *planner) additionsFor(d denial) (all []Addition, err error) {
 			return nil, err
 		}
 
-		all = append(all, additions...)
+		all = append(all, p.placed(additions, d.isAdmitted(j.Direction))...)
 		needsLookup = needsLookup || (len(d.To.Names) > 0 && d.Port != dnsPort)
 	}
 
-	if !needsLookup {
-		return all, nil
+	forEngine, err := p.rulesForEngine(d)
+	all = append(all, forEngine...)
+	if err != nil || !needsLookup {
+		return all, err
 	}
 	lookups, err := p.lookupRules(d)
-	return append(all, lookups...), err
+	return append(all, p.placed(lookups, false)...), err
+}
+
+// rulesForEngine returns the rules for the ends at which Weir allows a connection, but the NetworkPolicies alone do not.
+func (p *planner) rulesForEngine(d denial) (all []Addition, err error) {
+	for _, j := range p.blockedEnds(d) {
+		// A rule of a NetworkPolicy allows every request, so it would lift Weir's rules for the proxy.
+		if own := judgementOf(d.verdict, j.Direction); own.Verdict != types.Allow || own.Proxy != nil {
+			continue
+		}
+
+		row := d.Row
+		row.Request = history.Request{}
+		additions, err := p.rulesFor(&row, j.Direction)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, p.placed(additions, false)...)
+	}
+	return slices.DeleteFunc(all, func(a Addition) bool { return !a.Target.IsNetworkPolicy }), nil
 }
 
 // obstacle returns nil if an end denies only because it lacks a rule.

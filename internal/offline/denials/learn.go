@@ -186,7 +186,7 @@ func (l *learner) sortCalls() (wanted, others []denial, err error) {
 // stillAllowed keeps the calls that the policies allow today.
 func (l *learner) stillAllowed(calls []*traffic.Connection) ([]denial, error) {
 	judged, err := judge(calls, l.Policies)
-	return slices.DeleteFunc(judged, func(d denial) bool { return l.whyStillDenied(d) != nil }), err
+	return slices.DeleteFunc(judged, func(d denial) bool { return !l.passes(d) }), err
 }
 
 // deniedAtIngress keeps the calls that do not pass once the learner's ingress is isolated.
@@ -195,7 +195,7 @@ func (l *learner) deniedAtIngress(calls []denial) ([]denial, error) {
 	ingress.Direction = types.Ingress
 
 	judged, err := l.judgeWith([]Addition{ingress}, calls)
-	return slices.DeleteFunc(judged, func(d denial) bool { return l.whyStillDenied(d) == nil }), err
+	return slices.DeleteFunc(judged, l.passes), err
 }
 
 // warnOfLiftedRules names the restrictions that give way to the rules for a call.

@@ -24,6 +24,7 @@ type Opening struct {
 	Callers  []string // that it admits
 	Cut      []string // the other callers that reach it today, only because nothing isolates it
 	Warnings []string
+	Engine   string // another plugin whose NetworkPolicies still apply
 
 	specs []api.Rule
 }
@@ -39,6 +40,7 @@ func (q Request) Opening() (Opening, error) {
 	o := Opening{
 		Workload: l.workload,
 		Selector: l.podSelector,
+		Engine:   q.Engine.Name,
 		specs:    []api.Rule{learnerSpec(pods, l.nameServerPods()), serversSpec(pods), namesSpec()},
 	}
 	if err := l.admitCallers(&o, pods); err != nil {

@@ -11,10 +11,12 @@ import (
 
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/mesh/podname"
+	"github.com/weirnet/weir/internal/offline/blocked"
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/nsgroup"
 	"github.com/weirnet/weir/internal/offline/staged"
 	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/offline/replay"
 	"github.com/weirnet/weir/pkg/offline/simulate"
@@ -36,6 +38,7 @@ type Request struct {
 	// Policies judge the denials again. Unless they are Complete, a recorded denial holds until one of their rules allows it.
 	Policies simulate.Sketch
 	Complete bool
+	Engine   otherengine.Engine
 
 	For   string    // the workload whose calls are taken
 	From  []string  // its callers whose calls are taken too: workloads, addresses, world or an entity of nodes
@@ -52,7 +55,7 @@ type Plan struct {
 	Additions []Addition
 	// AlreadyAllowed counts the denied connections that the policies allow by now.
 	AlreadyAllowed int
-	StillDenied    int      // the chosen connections that get no rule; Warnings says why
+	StillDenied    int      // the chosen connections that will not pass; Warnings says why
 	Warnings       []string // what stays denied, and what is allowed besides
 	Notes          []string
 	Silent         []string // after Learn: the named callers that have no call
@@ -180,6 +183,7 @@ func endOf(record *history.Record) time.Time {
 type denial struct {
 	*traffic.Connection
 	verdict replay.Verdict
+	plain   replay.Verdict // by the NetworkPolicies alone; zero: there are none
 }
 
 // sortDenials returns the recent denials that the user has asked for, and the other ones that still hold.
@@ -197,15 +201,20 @@ func (p *planner) sortDenials() (chosen, others []denial, err error) {
 
 	foreign := traffic.JoinChosen(p.Record.Rows(), func(r *history.Row) bool { return isRecent(r) && !isChosen(r) })
 	others, err = judge(foreign, p.Policies)
-	return chosen, slices.DeleteFunc(others, func(d denial) bool { return d.verdict.Unjudged == nil && len(p.denyingEnds(d)) == 0 }), err
+	return chosen, slices.DeleteFunc(others, p.passes), err
 }
 
 // judge returns the connections with their verdicts, sorted for people.
 func judge(connections []*traffic.Connection, policies simulate.Sketch) ([]denial, error) {
+	plain := map[*traffic.Connection]replay.Verdict{}
+	if err := blocked.Judge(connections, policies, func(c *traffic.Connection, v replay.Verdict) { plain[c] = v }); err != nil {
+		return nil, err
+	}
+
 	var all []denial
 	names := map[*traffic.Connection]string{}
 	_, err := staged.Judge(connections, policies, func(c *traffic.Connection, v replay.Verdict) {
-		all = append(all, denial{c, v})
+		all = append(all, denial{c, v, plain[c]})
 		names[c] = c.String()
 	})
 
@@ -218,7 +227,7 @@ func (p *planner) policiesWith(additions []Addition) (simulate.Sketch, error) {
 	after := p.Policies
 	after.Policies = slices.Clone(after.Policies)
 	for i, a := range additions {
-		object, err := newObject(fmt.Sprint("weir-addition-", i), false, a)
+		object, err := newObject(fmt.Sprint("weir-addition-", i), a.Target.IsNetworkPolicy, a)
 		if err != nil {
 			return after, err
 		}
@@ -257,7 +266,10 @@ func (p *planner) allow(chosen []denial) error {
 			p.plan.StillDenied++
 			p.warn("%s stays denied: %v", d, err)
 		case len(additions) == 0:
-			p.plan.AlreadyAllowed++
+			p.warnIfBlocked(d)
+			if p.passes(d) {
+				p.plan.AlreadyAllowed++
+			}
 			if d.verdict.NeedsName && d.Review == history.ReviewOpen {
 				p.note("%s has a rule, which needs a new lookup of the name; restart a client that keeps addresses, as nginx does", d)
 			}
@@ -274,6 +286,7 @@ func (p *planner) allow(chosen []denial) error {
 			p.plan.StillDenied++
 			p.warn("%s stays denied, also with a rule for it: %v", d, problem)
 		} else {
+			p.warnIfBlocked(d)
 			p.accept(d, additionsOf[d.Connection])
 		}
 	}
@@ -288,6 +301,21 @@ func (p *planner) whyStillDenied(d denial) error {
 		return errors.New(ends[0].Direction.String() + ": " + ends[0].Decider().String())
 	}
 	return nil
+}
+
+// passes reports whether Weir allows a call, and no engine is known to block it.
+func (p *planner) passes(d denial) bool { return p.whyStillDenied(d) == nil && !p.isBlocked(d) }
+
+func (p *planner) isBlocked(d denial) bool { return p.Engine.Name != "" && len(p.blockedEnds(d)) > 0 }
+
+// warnIfBlocked names the NetworkPolicies by which another engine stops a call that Weir allows.
+func (p *planner) warnIfBlocked(d denial) {
+	for _, j := range p.blockedEnds(d) {
+		p.warn("%s", p.Engine.InTheWay(d.String(), j.Direction, j.Isolating))
+	}
+	if p.isBlocked(d) {
+		p.plan.StillDenied++
+	}
 }
 
 func (p *planner) accept(d denial, additions []Addition) {
@@ -331,7 +359,7 @@ func (p *planner) reportOthers(others []denial) error {
 
 	unnamed := map[string]bool{}
 	for _, d := range results {
-		if p.whyStillDenied(d) == nil {
+		if p.passes(d) {
 			p.warn("the rules also allow %s, which was denied, because their selectors match its pods too", d)
 		} else if d.Server() == p.workload {
 			unnamed[d.Caller()] = true

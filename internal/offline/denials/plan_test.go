@@ -101,7 +101,7 @@ func TestOnlyTheEndsThatDenyGetRules(t *testing.T) {
 		"shop/web shop/queue 5672/TCP [ingress]",
 	}, lines)
 	require.Empty(t, plan.Warnings)
-	require.Equal(t, 3, strings.Count(text, "kind: NetworkPolicy"), text)
+	require.Equal(t, 3, strings.Count(text, "kind: CiliumNetworkPolicy"), "no NetworkPolicy isolates these pods:\n%s", text)
 	require.Equal(t, 4, strings.Count(text, "added after a denial"), "the ports of one peer share a rule")
 
 	q.Policies = applied(t, q.Policies, text)

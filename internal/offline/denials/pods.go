@@ -41,11 +41,21 @@ func knownPods(rows []*history.Row, sketch simulate.Sketch) (pods []knownPod) {
 	return pods
 }
 
+// podsOf returns the labels of the known pods of this cluster that a selector matches.
+func (p *planner) podsOf(subject labels.Selector) (pods []labels.LabelArray) {
+	for _, pod := range p.pods {
+		if podname.Peer(pod.workload.Name) == "" && subject.Matches(pod.labels) {
+			pods = append(pods, pod.labels)
+		}
+	}
+	return pods
+}
+
 // isolatesAll reports whether the policies isolate every known pod that a selector matches.
 func (p *planner) isolatesAll(subject labels.Selector, direction types.Direction) bool {
-	for _, pod := range p.pods {
-		isolates := func(policy *types.Policy) bool { return policy.Isolates(direction) && policy.Selects(pod.labels) }
-		if podname.Peer(pod.workload.Name) == "" && subject.Matches(pod.labels) && !slices.ContainsFunc(p.Policies.Policies, isolates) {
+	for _, pod := range p.podsOf(subject) {
+		isolates := func(policy *types.Policy) bool { return policy.Isolates(direction) && policy.Selects(pod) }
+		if !slices.ContainsFunc(p.Policies.Policies, isolates) {
 			return false
 		}
 	}

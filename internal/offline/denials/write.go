@@ -29,10 +29,10 @@ type Policy struct {
 	Rules  []proposal.Rule
 }
 
-// BySubject groups the additions that can share a policy.
-func BySubject(additions []Addition) (groups [][]Addition) {
+// ByPolicy groups the additions that can share a new policy.
+func ByPolicy(additions []Addition) (groups [][]Addition) {
 	for _, a := range additions {
-		i := slices.IndexFunc(groups, func(g []Addition) bool { return g[0].subject.Key() == a.subject.Key() })
+		i := slices.IndexFunc(groups, func(g []Addition) bool { return g[0].sharesPolicy(a) })
 		if i < 0 {
 			groups = append(groups, []Addition{a})
 		} else {
@@ -42,15 +42,10 @@ func BySubject(additions []Addition) (groups [][]Addition) {
 	return groups
 }
 
-// FitNetworkPolicy reports whether a new NetworkPolicy can hold the additions. That kind always isolates its pods.
-func FitNetworkPolicy(additions []Addition) bool {
-	return !slices.ContainsFunc(additions, func(a Addition) bool { return !a.IsPlain() || !a.Isolated })
-}
-
 // Policies returns the additions as new objects. Each name has a checksum, so that the next round replaces none.
 func (p Plan) Policies() (all []Policy, err error) {
-	for _, group := range BySubject(p.Additions) {
-		plain := FitNetworkPolicy(group)
+	for _, group := range ByPolicy(p.Additions) {
+		plain := group[0].Target.IsNetworkPolicy
 		unnamed, err := NewPolicy("unnamed", plain, group...)
 		if err != nil {
 			return nil, err
@@ -115,7 +110,7 @@ func newObject(name string, plain bool, additions ...Addition) (k8s.Object, erro
 	whole := map[string]any{"metadata": map[string]string{"name": name, "namespace": namespace}, "spec": spec}
 	if plain {
 		whole["apiVersion"], whole["kind"] = "networking.k8s.io/v1", k8s.KindNetworkPolicy
-		spec["podSelector"] = additions[0].selector
+		spec["podSelector"] = additions[0].Target.Selector(additions[0].selector)
 		spec["policyTypes"] = policyTypes
 	} else {
 		whole["apiVersion"], whole["kind"] = api.APIVersion, api.KindNamespaced

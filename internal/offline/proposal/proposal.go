@@ -13,6 +13,7 @@ import (
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/internal/offline/warnings"
 	"github.com/weirnet/weir/internal/offline/yamledit"
+	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/offline/format"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -40,6 +41,8 @@ type Layout struct {
 	Grow bool
 	// Closed has the connections whose last attempt was denied. Earlier suggestions do not grow for them.
 	Closed traffic.Closed
+	// Engine is the cluster's second one.
+	Engine otherengine.Engine
 }
 
 // Proposal is the suggested policies with what a reviewer must know.

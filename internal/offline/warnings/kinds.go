@@ -13,6 +13,7 @@ const (
 
 	Unselectable
 	NotAllowed
+	Blocked
 	CutElsewhere
 	OnlyInCluster
 	MissingNamespace

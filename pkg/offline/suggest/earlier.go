@@ -43,6 +43,7 @@ type growth struct {
 	kept      map[string][]*keptPolicy // by namespace
 	selecting map[*workload][]*keptPolicy
 	lacking   map[leg]bool // the flows of which they may not allow a recorded connection
+	blocked   map[leg]bool // those of which the NetworkPolicies alone deny one, although it has passed
 	pods      []labels.LabelArray
 }
 
@@ -52,7 +53,12 @@ func (m *maker) keepEarlier(sightings []sighting) error {
 		return nil
 	}
 
-	g := &growth{kept: map[string][]*keptPolicy{}, selecting: map[*workload][]*keptPolicy{}, lacking: map[leg]bool{}}
+	g := &growth{
+		kept:      map[string][]*keptPolicy{},
+		selecting: map[*workload][]*keptPolicy{},
+		lacking:   map[leg]bool{},
+		blocked:   map[leg]bool{},
+	}
 	var policies []*types.Policy
 	for namespace, objects := range m.suggestedBefore {
 		for _, o := range objects {
@@ -81,7 +87,10 @@ func (m *maker) keepEarlier(sightings []sighting) error {
 	}
 
 	m.result.Proposal.HasGrown = true
-	return m.judgeByEarlier(sightings, policies)
+	if err := m.judgeByEarlier(sightings, policies); err != nil {
+		return err
+	}
+	return m.judgeByNetworkPolicies(sightings, policies)
 }
 
 // keep takes an invalid policy for one without rules, and leaves it as it is.
@@ -215,6 +224,9 @@ func (g *growth) noteLacking(s *sighting, f flow) {
 	for _, dir := range directions {
 		if !s.allowedBefore[dir] || f.to.pod != s.to.pod {
 			g.lacking[leg{f.key(), dir}] = true
+		}
+		if s.blocked[dir] {
+			g.blocked[leg{f.key(), dir}] = true
 		}
 	}
 }

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"slices"
 
-	networkingv1 "k8s.io/api/networking/v1"
-
 	"github.com/weirnet/weir/internal/offline/clauses"
+	"github.com/weirnet/weir/internal/offline/placement"
 	"github.com/weirnet/weir/internal/offline/warnings"
+	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/api"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -48,14 +48,14 @@ func (m *maker) growWorkload(s subject) error {
 	}
 
 	s.egress = append(s.egress, lookups...)
-	fresh, err := m.translate(m.quiet().ciliumPolicy(s, nil, nil))
+	pods, err := m.subjectOf(s)
 	if err != nil {
 		return err
 	}
 
 	// A policy with a wider selector would give the new rules to other pods too.
 	own := slices.DeleteFunc(slices.Clone(selecting), func(k *keptPolicy) bool {
-		return k.isForNamespace() || !clauses.Implies(k.before.Subject, fresh.Subject)
+		return k.isForNamespace() || !clauses.Implies(k.before.Subject, pods)
 	})
 	return m.addRules(s, own)
 }
@@ -83,23 +83,23 @@ func (m *maker) missingLookups(s subject, recorded []flow, selecting []*keptPoli
 	for _, k := range selecting {
 		policies = append(policies, k.before)
 	}
-	patterns := dnsPatternsOf(policies)
 
-	missing := requests{}
+	var names []string
 	for _, f := range s.egress {
-		if f.to.name != "" && types.Selecting(patterns, types.NameMatch(f.to.name).Example()) == nil {
-			missing[f.to.name] = true
+		if f.to.name != "" {
+			names = append(names, f.to.name)
 		}
+	}
+	missing := requests{}
+	for _, name := range placement.Lookups(dnsPatternsOf(policies), names...) {
+		missing[name] = true
 	}
 	if len(missing) == 0 {
 		return nil
 	}
-	if patterns == nil { // a first DNS rule must not refuse the other lookups; beside a list, it must not allow more
-		missing = requests{string(types.AnyName): true}
-	}
 
 	add := func(server *end, p port) {
-		why := &evidence{notes: []string{"lookups pass the proxy, so that toFQDNs learns the addresses"}}
+		why := &evidence{notes: []string{placement.LookupComment}}
 		lookups = append(lookups, flow{from: &end{}, to: server, port: p, requests: missing, seen: why})
 	}
 	if m.opts.DNS {
@@ -173,6 +173,16 @@ func (m *maker) policyOfRules(s subject, plain bool) any {
 	return p
 }
 
+// subjectOf returns the selector of a subject as its policy has it after translation.
+func (m *maker) subjectOf(s subject) (labels.Selector, error) {
+	s.judged = map[types.Direction]bool{types.Ingress: true} // a policy without a direction is not valid
+	policy, err := m.translate(m.quiet().ciliumPolicy(s, nil, nil))
+	if err != nil {
+		return labels.Selector{}, err
+	}
+	return policy.Subject, nil
+}
+
 func (m *maker) translate(policy any) (*types.Policy, error) {
 	object, err := k8s.NewObject(policy)
 	if err != nil {
@@ -183,75 +193,4 @@ func (m *maker) translate(policy any) (*types.Policy, error) {
 		return nil, fmt.Errorf("the policy made from the flows is not valid: %w", err)
 	}
 	return policies[0], nil
-}
-
-// addRules puts the flows of each direction into the first of the policies that can hold them, and the rest into a new one.
-func (m *maker) addRules(s subject, own []*keptPolicy) error {
-	rest := s
-	rest.ingress, rest.egress = nil, nil
-	rest.declared = nil
-
-	for _, dir := range directions {
-		part := s.only(dir)
-		if part.isEmpty() {
-			continue
-		}
-
-		i := slices.IndexFunc(own, func(k *keptPolicy) bool { return m.canHold(k, part, dir) })
-		if i >= 0 {
-			m.appendTo(own[i], part, dir)
-			continue
-		}
-		rest.ingress = append(rest.ingress, part.ingress...)
-		rest.egress = append(rest.egress, part.egress...)
-		rest.declared = append(rest.declared, part.declared...)
-	}
-
-	if rest.isEmpty() {
-		return nil
-	}
-	return m.add(rest, m.policyOfRules(rest, m.opts.Kind == k8s.KindNetworkPolicy))
-}
-
-// only returns the subject with the flows of one direction.
-func (s subject) only(dir types.Direction) subject {
-	if dir == types.Ingress {
-		s.egress = nil
-	} else {
-		s.ingress, s.declared = nil, nil
-	}
-	return s
-}
-
-func (s subject) isEmpty() bool { return len(s.ingress)+len(s.egress)+len(s.declared) == 0 }
-
-// canHold reports whether a policy can say the rules for some flows, and would isolate no further pod with them.
-func (m *maker) canHold(k *keptPolicy, s subject, dir types.Direction) bool {
-	cilium, isCilium := k.Value.(*api.CiliumNetworkPolicy)
-	if !isCilium {
-		return k.before.Isolates(dir) && (m.opts.Kind == k8s.KindNetworkPolicy || !m.needsCilium(m.quiet().rules(s, dir)))
-	}
-
-	setting := cilium.Spec.EnableDefaultDeny.Ingress
-	if dir == types.Egress {
-		setting = cilium.Spec.EnableDefaultDeny.Egress
-	}
-	return k.before.Isolates(dir) || (setting != nil && !*setting) || m.deniesByDefault(k.Namespace)
-}
-
-func (m *maker) appendTo(k *keptPolicy, s subject, dir types.Direction) {
-	switch kept := k.Value.(type) {
-	case *networkingv1.NetworkPolicy:
-		more := m.policyOfRules(s, true).(*networkingv1.NetworkPolicy).Spec
-		kept.Spec.Ingress = append(kept.Spec.Ingress, more.Ingress...)
-		kept.Spec.Egress = append(kept.Spec.Egress, more.Egress...)
-	case *api.CiliumNetworkPolicy:
-		more := m.policyOfRules(s, false).(*api.CiliumNetworkPolicy).Spec
-		kept.Spec.Ingress = append(kept.Spec.Ingress, more.Ingress...)
-		kept.Spec.Egress = append(kept.Spec.Egress, more.Egress...)
-	}
-
-	k.Comments[dir] = append(k.Comments[dir], m.comments[dir]...)
-	k.Added[dir] += len(m.comments[dir])
-	m.comments = [2][]string{}
 }

@@ -48,10 +48,15 @@ func (m *maker) nameSubjects(namespace string, subjects []*subject) {
 	}
 	for _, s := range subjects {
 		if s.name == "" {
-			base := s.workload.name
-			s.name = taken.take(cmp.Or(clean(base[:min(len(base), 63)]), "pods"))
+			s.name = taken.takeFor(s.workload)
 		}
 	}
+	m.taken = taken
+}
+
+// takeFor returns a free name for a policy of a workload.
+func (n names) takeFor(w *workload) string {
+	return n.take(cmp.Or(clean(w.name[:min(len(w.name), 63)]), "pods"))
 }
 
 // keepPrintedNames gives the names that standard output has had since the first release. They come from all labels that

@@ -1,0 +1,16 @@
+// Package placement decides where a new rule goes, and of which kind it is. Every command that adds a rule to
+// existing policies asks it: a later suggestion, --denied, --configured, learn, and the UI.
+//
+// Many plugins enforce NetworkPolicies beside Weir, and ignore Cilium's kinds. For them, a new NetworkPolicy cuts all
+// other calls of a pod that no NetworkPolicy has isolated yet. And where one has, a rule of another kind does not help.
+// So the kind follows from the present policies alone, and the decision needs no knowledge of the plugin:
+//
+//	NetworkPolicies isolate the pod   the rule is a NetworkPolicy's, which both engines read
+//	none does                         the rule is a CiliumNetworkPolicy's, which isolates no further pod
+//
+// A new NetworkPolicy selects no more than one that isolates already. So it cuts nothing, also for pods that are not known.
+//
+// # Neighbours
+//
+// Packages suggest and denials make the rules. Package amend edits the files.
+package placement
