@@ -995,8 +995,9 @@ type Judgement struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Direction     string                 `protobuf:"bytes,1,opt,name=direction,proto3" json:"direction,omitempty"` // egress or ingress
 	Denied        bool                   `protobuf:"varint,2,opt,name=denied,proto3" json:"denied,omitempty"`
-	Rule          *Rule                  `protobuf:"bytes,3,opt,name=rule,proto3" json:"rule,omitempty"`          // without policies
-	Baseline      bool                   `protobuf:"varint,4,opt,name=baseline,proto3" json:"baseline,omitempty"` // the rule is in the tier Baseline, so an ordinary policy overrides it
+	Rule          *Rule                  `protobuf:"bytes,3,opt,name=rule,proto3" json:"rule,omitempty"`             // without policies
+	Baseline      bool                   `protobuf:"varint,4,opt,name=baseline,proto3" json:"baseline,omitempty"`    // the rule is in the tier Baseline, so an ordinary policy overrides it
+	Isolations    []*Isolation           `protobuf:"bytes,5,rep,name=isolations,proto3" json:"isolations,omitempty"` // by NetworkPolicies, which another plugin may enforce too
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1059,6 +1060,133 @@ func (x *Judgement) GetBaseline() bool {
 	return false
 }
 
+func (x *Judgement) GetIsolations() []*Isolation {
+	if x != nil {
+		return x.Isolations
+	}
+	return nil
+}
+
+type Isolation struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Subject       []*Requirement         `protobuf:"bytes,3,rep,name=subject,proto3" json:"subject,omitempty"` // what it asks of a pod's labels
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Isolation) Reset() {
+	*x = Isolation{}
+	mi := &file_flow_v1_flows_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Isolation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Isolation) ProtoMessage() {}
+
+func (x *Isolation) ProtoReflect() protoreflect.Message {
+	mi := &file_flow_v1_flows_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Isolation.ProtoReflect.Descriptor instead.
+func (*Isolation) Descriptor() ([]byte, []int) {
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *Isolation) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *Isolation) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Isolation) GetSubject() []*Requirement {
+	if x != nil {
+		return x.Subject
+	}
+	return nil
+}
+
+type Requirement struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Operator      string                 `protobuf:"bytes,2,opt,name=operator,proto3" json:"operator,omitempty"` // in, notin, exists, or ! for a key that must be missing
+	Values        []string               `protobuf:"bytes,3,rep,name=values,proto3" json:"values,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Requirement) Reset() {
+	*x = Requirement{}
+	mi := &file_flow_v1_flows_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Requirement) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Requirement) ProtoMessage() {}
+
+func (x *Requirement) ProtoReflect() protoreflect.Message {
+	mi := &file_flow_v1_flows_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Requirement.ProtoReflect.Descriptor instead.
+func (*Requirement) Descriptor() ([]byte, []int) {
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *Requirement) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *Requirement) GetOperator() string {
+	if x != nil {
+		return x.Operator
+	}
+	return ""
+}
+
+func (x *Requirement) GetValues() []string {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
 type Rule struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"` // RuleKind of api/v1/openapi.yaml, such as policy or default-deny
@@ -1073,7 +1201,7 @@ type Rule struct {
 
 func (x *Rule) Reset() {
 	*x = Rule{}
-	mi := &file_flow_v1_flows_proto_msgTypes[17]
+	mi := &file_flow_v1_flows_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1085,7 +1213,7 @@ func (x *Rule) String() string {
 func (*Rule) ProtoMessage() {}
 
 func (x *Rule) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[17]
+	mi := &file_flow_v1_flows_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1098,7 +1226,7 @@ func (x *Rule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rule.ProtoReflect.Descriptor instead.
 func (*Rule) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{17}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Rule) GetKind() string {
@@ -1161,7 +1289,7 @@ type Policy struct {
 
 func (x *Policy) Reset() {
 	*x = Policy{}
-	mi := &file_flow_v1_flows_proto_msgTypes[18]
+	mi := &file_flow_v1_flows_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1173,7 +1301,7 @@ func (x *Policy) String() string {
 func (*Policy) ProtoMessage() {}
 
 func (x *Policy) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[18]
+	mi := &file_flow_v1_flows_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1186,7 +1314,7 @@ func (x *Policy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Policy.ProtoReflect.Descriptor instead.
 func (*Policy) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{18}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Policy) GetId() string {
@@ -1268,7 +1396,7 @@ type ListPoliciesRequest struct {
 
 func (x *ListPoliciesRequest) Reset() {
 	*x = ListPoliciesRequest{}
-	mi := &file_flow_v1_flows_proto_msgTypes[19]
+	mi := &file_flow_v1_flows_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1280,7 +1408,7 @@ func (x *ListPoliciesRequest) String() string {
 func (*ListPoliciesRequest) ProtoMessage() {}
 
 func (x *ListPoliciesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[19]
+	mi := &file_flow_v1_flows_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1293,7 +1421,7 @@ func (x *ListPoliciesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPoliciesRequest.ProtoReflect.Descriptor instead.
 func (*ListPoliciesRequest) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{19}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListPoliciesRequest) GetDetail() string {
@@ -1313,7 +1441,7 @@ type ListPoliciesResponse struct {
 
 func (x *ListPoliciesResponse) Reset() {
 	*x = ListPoliciesResponse{}
-	mi := &file_flow_v1_flows_proto_msgTypes[20]
+	mi := &file_flow_v1_flows_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1325,7 +1453,7 @@ func (x *ListPoliciesResponse) String() string {
 func (*ListPoliciesResponse) ProtoMessage() {}
 
 func (x *ListPoliciesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[20]
+	mi := &file_flow_v1_flows_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1338,7 +1466,7 @@ func (x *ListPoliciesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPoliciesResponse.ProtoReflect.Descriptor instead.
 func (*ListPoliciesResponse) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{20}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListPoliciesResponse) GetPolicies() []*Policy {
@@ -1364,7 +1492,7 @@ type ListEndpointsRequest struct {
 
 func (x *ListEndpointsRequest) Reset() {
 	*x = ListEndpointsRequest{}
-	mi := &file_flow_v1_flows_proto_msgTypes[21]
+	mi := &file_flow_v1_flows_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1376,7 +1504,7 @@ func (x *ListEndpointsRequest) String() string {
 func (*ListEndpointsRequest) ProtoMessage() {}
 
 func (x *ListEndpointsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[21]
+	mi := &file_flow_v1_flows_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1389,7 +1517,7 @@ func (x *ListEndpointsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEndpointsRequest.ProtoReflect.Descriptor instead.
 func (*ListEndpointsRequest) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{21}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListEndpointsRequest) GetDetail() string {
@@ -1409,7 +1537,7 @@ type ListEndpointsResponse struct {
 
 func (x *ListEndpointsResponse) Reset() {
 	*x = ListEndpointsResponse{}
-	mi := &file_flow_v1_flows_proto_msgTypes[22]
+	mi := &file_flow_v1_flows_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1421,7 +1549,7 @@ func (x *ListEndpointsResponse) String() string {
 func (*ListEndpointsResponse) ProtoMessage() {}
 
 func (x *ListEndpointsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[22]
+	mi := &file_flow_v1_flows_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1434,7 +1562,7 @@ func (x *ListEndpointsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEndpointsResponse.ProtoReflect.Descriptor instead.
 func (*ListEndpointsResponse) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{22}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListEndpointsResponse) GetEndpoints() []*Endpoint {
@@ -1467,7 +1595,7 @@ type Endpoint struct {
 
 func (x *Endpoint) Reset() {
 	*x = Endpoint{}
-	mi := &file_flow_v1_flows_proto_msgTypes[23]
+	mi := &file_flow_v1_flows_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1479,7 +1607,7 @@ func (x *Endpoint) String() string {
 func (*Endpoint) ProtoMessage() {}
 
 func (x *Endpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[23]
+	mi := &file_flow_v1_flows_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1492,7 +1620,7 @@ func (x *Endpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Endpoint.ProtoReflect.Descriptor instead.
 func (*Endpoint) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{23}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Endpoint) GetName() string {
@@ -1565,7 +1693,7 @@ type Station struct {
 
 func (x *Station) Reset() {
 	*x = Station{}
-	mi := &file_flow_v1_flows_proto_msgTypes[24]
+	mi := &file_flow_v1_flows_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1577,7 +1705,7 @@ func (x *Station) String() string {
 func (*Station) ProtoMessage() {}
 
 func (x *Station) ProtoReflect() protoreflect.Message {
-	mi := &file_flow_v1_flows_proto_msgTypes[24]
+	mi := &file_flow_v1_flows_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1590,7 +1718,7 @@ func (x *Station) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Station.ProtoReflect.Descriptor instead.
 func (*Station) Descriptor() ([]byte, []int) {
-	return file_flow_v1_flows_proto_rawDescGZIP(), []int{24}
+	return file_flow_v1_flows_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Station) GetName() string {
@@ -1703,12 +1831,23 @@ const file_flow_v1_flows_proto_rawDesc = "" +
 	"\n" +
 	"judgements\x18\a \x03(\v2\x17.weir.flow.v1.JudgementR\n" +
 	"judgements\x12#\n" +
-	"\rdraft_verdict\x18\b \x01(\tR\fdraftVerdict\"\x85\x01\n" +
+	"\rdraft_verdict\x18\b \x01(\tR\fdraftVerdict\"\xbe\x01\n" +
 	"\tJudgement\x12\x1c\n" +
 	"\tdirection\x18\x01 \x01(\tR\tdirection\x12\x16\n" +
 	"\x06denied\x18\x02 \x01(\bR\x06denied\x12&\n" +
 	"\x04rule\x18\x03 \x01(\v2\x12.weir.flow.v1.RuleR\x04rule\x12\x1a\n" +
-	"\bbaseline\x18\x04 \x01(\bR\bbaseline\"\xa4\x01\n" +
+	"\bbaseline\x18\x04 \x01(\bR\bbaseline\x127\n" +
+	"\n" +
+	"isolations\x18\x05 \x03(\v2\x17.weir.flow.v1.IsolationR\n" +
+	"isolations\"r\n" +
+	"\tIsolation\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x123\n" +
+	"\asubject\x18\x03 \x03(\v2\x19.weir.flow.v1.RequirementR\asubject\"S\n" +
+	"\vRequirement\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1a\n" +
+	"\boperator\x18\x02 \x01(\tR\boperator\x12\x16\n" +
+	"\x06values\x18\x03 \x03(\tR\x06values\"\xa4\x01\n" +
 	"\x04Rule\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x18\n" +
@@ -1775,7 +1914,7 @@ func file_flow_v1_flows_proto_rawDescGZIP() []byte {
 	return file_flow_v1_flows_proto_rawDescData
 }
 
-var file_flow_v1_flows_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_flow_v1_flows_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_flow_v1_flows_proto_goTypes = []any{
 	(*GetHistoryRequest)(nil),     // 0: weir.flow.v1.GetHistoryRequest
 	(*GetHistoryResponse)(nil),    // 1: weir.flow.v1.GetHistoryResponse
@@ -1794,57 +1933,61 @@ var file_flow_v1_flows_proto_goTypes = []any{
 	(*ExplainRequest)(nil),        // 14: weir.flow.v1.ExplainRequest
 	(*ExplainResponse)(nil),       // 15: weir.flow.v1.ExplainResponse
 	(*Judgement)(nil),             // 16: weir.flow.v1.Judgement
-	(*Rule)(nil),                  // 17: weir.flow.v1.Rule
-	(*Policy)(nil),                // 18: weir.flow.v1.Policy
-	(*ListPoliciesRequest)(nil),   // 19: weir.flow.v1.ListPoliciesRequest
-	(*ListPoliciesResponse)(nil),  // 20: weir.flow.v1.ListPoliciesResponse
-	(*ListEndpointsRequest)(nil),  // 21: weir.flow.v1.ListEndpointsRequest
-	(*ListEndpointsResponse)(nil), // 22: weir.flow.v1.ListEndpointsResponse
-	(*Endpoint)(nil),              // 23: weir.flow.v1.Endpoint
-	(*Station)(nil),               // 24: weir.flow.v1.Station
-	nil,                           // 25: weir.flow.v1.Filter.FieldsEntry
-	(*timestamppb.Timestamp)(nil), // 26: google.protobuf.Timestamp
+	(*Isolation)(nil),             // 17: weir.flow.v1.Isolation
+	(*Requirement)(nil),           // 18: weir.flow.v1.Requirement
+	(*Rule)(nil),                  // 19: weir.flow.v1.Rule
+	(*Policy)(nil),                // 20: weir.flow.v1.Policy
+	(*ListPoliciesRequest)(nil),   // 21: weir.flow.v1.ListPoliciesRequest
+	(*ListPoliciesResponse)(nil),  // 22: weir.flow.v1.ListPoliciesResponse
+	(*ListEndpointsRequest)(nil),  // 23: weir.flow.v1.ListEndpointsRequest
+	(*ListEndpointsResponse)(nil), // 24: weir.flow.v1.ListEndpointsResponse
+	(*Endpoint)(nil),              // 25: weir.flow.v1.Endpoint
+	(*Station)(nil),               // 26: weir.flow.v1.Station
+	nil,                           // 27: weir.flow.v1.Filter.FieldsEntry
+	(*timestamppb.Timestamp)(nil), // 28: google.protobuf.Timestamp
 }
 var file_flow_v1_flows_proto_depIdxs = []int32{
-	26, // 0: weir.flow.v1.GetHistoryRequest.since:type_name -> google.protobuf.Timestamp
+	28, // 0: weir.flow.v1.GetHistoryRequest.since:type_name -> google.protobuf.Timestamp
 	3,  // 1: weir.flow.v1.Filters.allow:type_name -> weir.flow.v1.Filter
 	3,  // 2: weir.flow.v1.Filters.deny:type_name -> weir.flow.v1.Filter
-	25, // 3: weir.flow.v1.Filter.fields:type_name -> weir.flow.v1.Filter.FieldsEntry
+	27, // 3: weir.flow.v1.Filter.fields:type_name -> weir.flow.v1.Filter.FieldsEntry
 	2,  // 4: weir.flow.v1.StreamOptions.filters:type_name -> weir.flow.v1.Filters
 	6,  // 5: weir.flow.v1.StreamOptions.resume:type_name -> weir.flow.v1.Position
 	9,  // 6: weir.flow.v1.GetStatusResponse.nodes:type_name -> weir.flow.v1.NodeStatus
 	2,  // 7: weir.flow.v1.GetMapRequest.filters:type_name -> weir.flow.v1.Filters
-	26, // 8: weir.flow.v1.GetMapRequest.since:type_name -> google.protobuf.Timestamp
+	28, // 8: weir.flow.v1.GetMapRequest.since:type_name -> google.protobuf.Timestamp
 	13, // 9: weir.flow.v1.GetMapResponse.edges:type_name -> weir.flow.v1.Edge
 	12, // 10: weir.flow.v1.Edge.source:type_name -> weir.flow.v1.Workload
 	12, // 11: weir.flow.v1.Edge.destination:type_name -> weir.flow.v1.Workload
-	26, // 12: weir.flow.v1.Edge.time:type_name -> google.protobuf.Timestamp
-	17, // 13: weir.flow.v1.ExplainResponse.rules:type_name -> weir.flow.v1.Rule
+	28, // 12: weir.flow.v1.Edge.time:type_name -> google.protobuf.Timestamp
+	19, // 13: weir.flow.v1.ExplainResponse.rules:type_name -> weir.flow.v1.Rule
 	16, // 14: weir.flow.v1.ExplainResponse.judgements:type_name -> weir.flow.v1.Judgement
-	17, // 15: weir.flow.v1.Judgement.rule:type_name -> weir.flow.v1.Rule
-	18, // 16: weir.flow.v1.Rule.policies:type_name -> weir.flow.v1.Policy
-	18, // 17: weir.flow.v1.ListPoliciesResponse.policies:type_name -> weir.flow.v1.Policy
-	23, // 18: weir.flow.v1.ListEndpointsResponse.endpoints:type_name -> weir.flow.v1.Endpoint
-	24, // 19: weir.flow.v1.Endpoint.stations:type_name -> weir.flow.v1.Station
-	26, // 20: weir.flow.v1.Station.started:type_name -> google.protobuf.Timestamp
-	4,  // 21: weir.flow.v1.Filter.FieldsEntry.value:type_name -> weir.flow.v1.Values
-	7,  // 22: weir.flow.v1.Flows.GetStatus:input_type -> weir.flow.v1.GetStatusRequest
-	10, // 23: weir.flow.v1.Flows.GetMap:input_type -> weir.flow.v1.GetMapRequest
-	14, // 24: weir.flow.v1.Flows.Explain:input_type -> weir.flow.v1.ExplainRequest
-	19, // 25: weir.flow.v1.Flows.ListPolicies:input_type -> weir.flow.v1.ListPoliciesRequest
-	21, // 26: weir.flow.v1.Flows.ListEndpoints:input_type -> weir.flow.v1.ListEndpointsRequest
-	0,  // 27: weir.flow.v1.History.GetHistory:input_type -> weir.flow.v1.GetHistoryRequest
-	8,  // 28: weir.flow.v1.Flows.GetStatus:output_type -> weir.flow.v1.GetStatusResponse
-	11, // 29: weir.flow.v1.Flows.GetMap:output_type -> weir.flow.v1.GetMapResponse
-	15, // 30: weir.flow.v1.Flows.Explain:output_type -> weir.flow.v1.ExplainResponse
-	20, // 31: weir.flow.v1.Flows.ListPolicies:output_type -> weir.flow.v1.ListPoliciesResponse
-	22, // 32: weir.flow.v1.Flows.ListEndpoints:output_type -> weir.flow.v1.ListEndpointsResponse
-	1,  // 33: weir.flow.v1.History.GetHistory:output_type -> weir.flow.v1.GetHistoryResponse
-	28, // [28:34] is the sub-list for method output_type
-	22, // [22:28] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	19, // 15: weir.flow.v1.Judgement.rule:type_name -> weir.flow.v1.Rule
+	17, // 16: weir.flow.v1.Judgement.isolations:type_name -> weir.flow.v1.Isolation
+	18, // 17: weir.flow.v1.Isolation.subject:type_name -> weir.flow.v1.Requirement
+	20, // 18: weir.flow.v1.Rule.policies:type_name -> weir.flow.v1.Policy
+	20, // 19: weir.flow.v1.ListPoliciesResponse.policies:type_name -> weir.flow.v1.Policy
+	25, // 20: weir.flow.v1.ListEndpointsResponse.endpoints:type_name -> weir.flow.v1.Endpoint
+	26, // 21: weir.flow.v1.Endpoint.stations:type_name -> weir.flow.v1.Station
+	28, // 22: weir.flow.v1.Station.started:type_name -> google.protobuf.Timestamp
+	4,  // 23: weir.flow.v1.Filter.FieldsEntry.value:type_name -> weir.flow.v1.Values
+	7,  // 24: weir.flow.v1.Flows.GetStatus:input_type -> weir.flow.v1.GetStatusRequest
+	10, // 25: weir.flow.v1.Flows.GetMap:input_type -> weir.flow.v1.GetMapRequest
+	14, // 26: weir.flow.v1.Flows.Explain:input_type -> weir.flow.v1.ExplainRequest
+	21, // 27: weir.flow.v1.Flows.ListPolicies:input_type -> weir.flow.v1.ListPoliciesRequest
+	23, // 28: weir.flow.v1.Flows.ListEndpoints:input_type -> weir.flow.v1.ListEndpointsRequest
+	0,  // 29: weir.flow.v1.History.GetHistory:input_type -> weir.flow.v1.GetHistoryRequest
+	8,  // 30: weir.flow.v1.Flows.GetStatus:output_type -> weir.flow.v1.GetStatusResponse
+	11, // 31: weir.flow.v1.Flows.GetMap:output_type -> weir.flow.v1.GetMapResponse
+	15, // 32: weir.flow.v1.Flows.Explain:output_type -> weir.flow.v1.ExplainResponse
+	22, // 33: weir.flow.v1.Flows.ListPolicies:output_type -> weir.flow.v1.ListPoliciesResponse
+	24, // 34: weir.flow.v1.Flows.ListEndpoints:output_type -> weir.flow.v1.ListEndpointsResponse
+	1,  // 35: weir.flow.v1.History.GetHistory:output_type -> weir.flow.v1.GetHistoryResponse
+	30, // [30:36] is the sub-list for method output_type
+	24, // [24:30] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_flow_v1_flows_proto_init() }
@@ -1858,7 +2001,7 @@ func file_flow_v1_flows_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_flow_v1_flows_proto_rawDesc), len(file_flow_v1_flows_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   26,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

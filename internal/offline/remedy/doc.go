@@ -5,7 +5,7 @@
 //
 // # Neighbours
 //
-// Package ui shows the result. Package suggest writes the policies.
+// Package ui shows the result. Package suggest writes the policies, and package placement chooses their kind.
 //
 // # Rules
 //

@@ -14,8 +14,10 @@ import (
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/why/whytext"
 	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/offline/format"
 	"github.com/weirnet/weir/pkg/offline/suggest"
+	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
@@ -128,10 +130,27 @@ func allow(e gen.Event, j *flowv1.Judgement) (text []byte, notes []string, err e
 	if j.Direction == string(gen.DirectionIngress) {
 		dir = types.Ingress
 	}
-	suggested, err := suggest.Allow(e, dir, !j.Baseline)
+	suggested, err := suggest.AllowBeside(e, dir, isolatingPolicies(j))
 	if err != nil {
 		return nil, nil, err
 	}
 	text, err = yaml.Marshal(suggested.Objects[0].Value)
 	return text, append(notes, suggested.Notes...), err
+}
+
+// isolatingPolicies returns the NetworkPolicies that isolate the pod of a verdict, with only their names and subjects.
+func isolatingPolicies(j *flowv1.Judgement) (all []*types.Policy) {
+	operators := map[string]labels.Operator{}
+	for _, o := range []labels.Operator{labels.In, labels.NotIn, labels.Exists, labels.DoesNotExist} {
+		operators[o.String()] = o
+	}
+
+	for _, isolation := range j.Isolations {
+		p := &types.Policy{Resource: types.Resource{Kind: k8s.KindNetworkPolicy, Namespace: isolation.Namespace, Name: isolation.Name}}
+		for _, r := range isolation.Subject {
+			p.Subject = p.Subject.With(labels.Requirement{Source: labels.SourceK8s, Key: r.Key, Operator: operators[r.Operator], Values: r.Values})
+		}
+		all = append(all, p)
+	}
+	return all
 }

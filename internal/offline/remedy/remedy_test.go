@@ -16,7 +16,7 @@ import (
 func TestARecordedDenialGetsAPolicyOrTheReasonForNone(t *testing.T) {
 	const namespace = "k8s:io.kubernetes.pod.namespace=t"
 	for want, change := range map[string]func(*gen.Event){
-		`app: web\n  policyTypes.*cidr: 192.0.2.1/32`: func(*gen.Event) {},
+		`app: web\n  enableDefaultDeny.*192.0.2.1/32`: func(*gen.Event) {},
 		`matchName: a.test.*through a DNS rule`:       func(e *gen.Event) { e.Destination.Names = []string{"a.test"} },
 		`enableDefaultDeny.*has no labels`:            func(e *gen.Event) { e.Source.Labels = []string{namespace} },
 		`the destination was not asked`:               func(e *gen.Event) { e.Destination = e.Source; e.Destination.Port = 80 },

@@ -1,8 +1,11 @@
 package wire
 
 import (
+	"slices"
+
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
 	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 )
@@ -27,8 +30,26 @@ func Judgements(e explain.Explanation) (out []*flowv1.Judgement) {
 				Denied:    j.Verdict == policytypes.Deny,
 				Rule:      Rule(j.Rule.Ref),
 				Baseline:  j.Rule.Ref.Kind == policytypes.KindPolicy && j.Rule.Tier == policytypes.TierBaseline,
+
+				Isolations: isolations(j, e.Policies),
 			})
 		}
+	}
+	return out
+}
+
+// isolations returns the NetworkPolicies that isolate the pod of a verdict.
+func isolations(j *explain.Judgement, policies []*policytypes.Policy) (out []*flowv1.Isolation) {
+	for _, p := range policies {
+		if !otherengine.IsNetworkPolicy(p.Resource) || !slices.Contains(j.Isolating, p.Resource) {
+			continue
+		}
+
+		isolation := &flowv1.Isolation{Namespace: p.Resource.Namespace, Name: p.Resource.Name}
+		for r := range p.Subject.All() {
+			isolation.Subject = append(isolation.Subject, &flowv1.Requirement{Key: r.Key, Operator: r.Operator.String(), Values: r.Values})
+		}
+		out = append(out, isolation)
 	}
 	return out
 }
