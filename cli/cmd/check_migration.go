@@ -89,6 +89,7 @@ func (o *offline) migrationInput(ctx context.Context, args []string, valuesFile 
 		if options, err = o.withCluster(options); err != nil {
 			return in, err
 		}
+		options.Engine = "" // the migration ends it
 	}
 	in.IngressPods = options.IngressPods
 

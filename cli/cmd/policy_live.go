@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirnet/weir/cli/internal/workspace"
 	"github.com/weirnet/weir/internal/egress"
+	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
 )
 
@@ -76,6 +77,11 @@ func (in *input) withCluster(options workspace.Options) (workspace.Options, erro
 	unread := in.live.addAgentSettings(ctx, &objects)
 	if options.Warn != nil {
 		options.Warn(unread...)
+	}
+
+	// A failure needs no warning of its own, because the same kinds are among the objects.
+	if engine, _ := in.live.cluster().Engine(ctx); options.Enforcement != types.ModeNever {
+		options.Engine = engine.Name
 	}
 
 	options.Cluster, err = objects.AsCluster(options.Exclude, options.SkipKinds)

@@ -135,6 +135,9 @@ func (a *app) printUnused(unused []replay.Unused, gone []string, policies, conne
 		}
 
 		line := fmt.Sprintf("%s: no connection matches %s", u.Rule, what)
+		if u.BlockedBy != "" {
+			line = fmt.Sprintf("%s: the connections that match %s are blocked by %s", u.Rule, what, u.BlockedBy)
+		}
 		if u.Caution != "" {
 			line += "; " + u.Caution
 		}

@@ -42,6 +42,7 @@ func Lint(side *workspace.Side, ignore []string) (LintResult, error) {
 
 	options := k8s.Options{ClusterName: clusterName, References: snap.References, IngressPods: side.IngressPods()}
 	world := lintWorld(snap, clusterName)
+	world.Engine = side.Engine()
 	if world.Mesh, err = side.Mesh(snap); err != nil {
 		return LintResult{}, err
 	}

@@ -48,6 +48,7 @@ type Options struct {
 	Enforcement types.Mode
 	Node        string
 	PodCIDRs    []netip.Prefix
+	Engine      string // of the Cluster: another plugin that enforces NetworkPolicies too
 
 	// The other clusters of a mesh. Peers replace those of the settings; nil: the command reads none at all.
 	Peers   map[string]string // paths by name

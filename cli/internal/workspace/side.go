@@ -94,6 +94,9 @@ func (s *Side) Settings() gate.Settings { return s.reader.settings }
 // IngressPods returns the setting ingress-pods with which the policies are translated.
 func (s *Side) IngressPods() string { return s.reader.ingressPods() }
 
+// Engine returns Options.Engine.
+func (s *Side) Engine() string { return s.reader.options.Engine }
+
 // Warn passes warnings to Options.Warn, unless the side is quiet.
 func (s *Side) Warn(warnings ...source.Problem) { s.reader.warn(warnings...) }
 
@@ -221,6 +224,7 @@ func (s *Side) read(read func(filesource.Options) (*folder.Folder, error)) (*fol
 			f.HasAllObjectsOf = result.HasAllObjectsOf
 		}
 	}
+	f.Sketch.Engine = s.Engine()
 	s.last = f
 	s.Warn(f.Unread...)
 	s.Warn(Warnings(f.Gaps)...)

@@ -24,7 +24,7 @@ func (l *linter) against() {
 		return // two pods with one address: that is reported where they are read
 	}
 	l.ports(c)
-	w := &watch{rules: map[string]*fate{}, most: l.most}
+	w := &watch{rules: map[string]*fate{}, most: l.most, hasEngine: l.world.Engine != ""}
 	for key, dead := range l.dead {
 		w.rules[key] = &fate{decided: dead} // it has its finding, so nothing is asked for it
 	}
@@ -92,10 +92,10 @@ func (l *linter) shadowed(p part, r *types.Rule, f *fate) {
 		return
 	}
 	if r.Verdict == types.Allow && !f.byAllow {
-		l.report(p, Overridden, p.rulePath(r)+r.Ref.PartPath(), "remove the rule, or narrow the deny", "everything that this rule would allow is denied by %s", strings.Join(f.by, " and "))
+		l.report(p, Overridden, p.rulePath(r)+r.Ref.PartPath(), f.fixOfOverridden(), "everything that this rule would allow is denied by %s", strings.Join(f.by, " and "))
 		return
 	}
-	l.report(p, Shadowed, p.rulePath(r)+r.Ref.PartPath(), "remove the rule", "everything that this rule covers is already decided by %s", strings.Join(f.by, " and "))
+	l.report(p, Shadowed, p.rulePath(r)+r.Ref.PartPath(), "remove the rule"+conditionOfRemoval(f.decidesAlone), "everything that this rule covers is already decided by %s", strings.Join(f.by, " and "))
 }
 
 // subjectKey is equal for subjects that the same rules govern in the same way.
@@ -117,6 +117,8 @@ type watch struct {
 	asked int
 	most  int
 	over  bool // there is more to ask than is asked
+
+	hasEngine bool // see World.Engine
 }
 
 // maxAsked is the most packets asked about. Where there are more, no rule is
@@ -131,6 +133,8 @@ type fate struct {
 	last             types.RuleID // of those the one seen last
 	undone           []string
 	undoer           string
+	decidesAlone     bool   // it would decide if there were only NetworkPolicies
+	blocker          string // the other engine, if that denied where it matched
 }
 
 func (w *watch) of(r types.RuleRef, id types.RuleID) *fate {
@@ -236,6 +240,7 @@ func (w *watch) peers(c *cluster, sp *policy.SelectorPolicy, dir types.Direction
 }
 
 func (w *watch) note(ms []policy.Match) {
+	w.noteForEngine(ms)
 	if ms[0].Ref.Kind == types.KindPolicy {
 		w.of(ms[0].Ref, ms[0].Entry.Rule).decided = true
 	}

@@ -38,10 +38,12 @@ func (l *linter) reportIdle(idle []idleRule) {
 
 	allows := l.allowsByName()
 	covered := map[string][]string{}
+	decidesAlone := map[string]bool{} // one of the covered rules does
 	for _, r := range idle {
 		for _, name := range r.by {
 			if wide, found := allows[name]; found && r.isNarrowerThan(wide) {
 				covered[name] = append(covered[name], r.rule.Ref.String())
+				decidesAlone[name] = decidesAlone[name] || r.decidesAlone
 			}
 		}
 	}
@@ -53,7 +55,7 @@ func (l *linter) reportIdle(idle []idleRule) {
 		// With one rule against one, nothing tells which of them is the mistake.
 		if wide := allows[name]; len(narrow) > 1 || wide.emptyPeerPath() != "" {
 			l.broad[name] = true
-			l.reportBroad(wide, narrow)
+			l.reportBroad(wide, narrow, conditionOfRemoval(decidesAlone[name]))
 		}
 	}
 
@@ -91,9 +93,9 @@ func (r idleRule) isNarrowerThan(wide placedRule) bool {
 	return !sameTraffic || r.policy.Subject.Key() != wide.policy.Subject.Key()
 }
 
-func (l *linter) reportBroad(r placedRule, narrow []string) {
+func (l *linter) reportBroad(r placedRule, narrow []string, condition string) {
 	reason := fmt.Sprintf("this rule leaves %s without effect: %s", spell.Count(len(narrow), "narrower rule"), spell.FirstFew(narrow, 2))
-	fix := "narrow this rule; if it is intended, the others are not needed"
+	fix := "narrow this rule; if it is intended, the others are not needed" + condition
 	if r.emptyPeerPath() != "" {
 		reason = emptyPeerMeaning + ", so " + reason
 		fix = emptyPeerFix

@@ -92,7 +92,7 @@ func (c *cluster) numbersOf(name types.NamedPort) []uint16 {
 // newCluster adds made-up pods to the known ones, if more is given, and gives
 // an address to every pod that has none.
 func (l *linter) newCluster(more []simulate.Pod) (*cluster, error) {
-	w := simulate.World{Hosts: l.world.Nodes}
+	w := simulate.World{Hosts: l.world.Nodes, Engine: l.world.Engine}
 	for _, p := range l.parts {
 		w.Policies = append(w.Policies, p.policy)
 	}

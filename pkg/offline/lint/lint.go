@@ -38,6 +38,7 @@ type World struct {
 	Mesh       *simulate.Sketch                 // the same cluster with its peers; nil: none is known
 	StandIns   *standin.Set                     // the addresses that stand for Services
 	Setup      standin.Setup                    // what the input shows of the nodes
+	Engine     string                           // another plugin that enforces the NetworkPolicies too; empty: none is known
 }
 
 // Namespace is a Namespace object, or a namespace of pods without one.

@@ -25,6 +25,8 @@ type Unused struct {
 	Port string `json:"port,omitempty"`
 	// Caution says why the rule cannot simply be deleted.
 	Caution string `json:"caution,omitempty"`
+	// BlockedBy is set if connections match it, but another engine denies them all. It has that engine's verdict.
+	BlockedBy string `json:"blockedBy,omitempty"`
 }
 
 // part is a rule that is narrowed to one peer or port, or else whole.
@@ -34,6 +36,7 @@ type part struct {
 	policy    *types.Policy
 	direction types.Direction
 	used      bool
+	blockedBy string // the verdict of another engine on a connection that it matches
 }
 
 // FindUnused judges by the present policies, because the positions of recorded rules shift with each edit.
@@ -74,7 +77,11 @@ func FindUnused(all []*traffic.Connection, s simulate.Sketch) (found []Unused, e
 				}
 				use(side.Rule.Ref)
 				for _, other := range side.Losers {
-					use(other.Ref)
+					if side.Rule.Ref.Engine == "" {
+						use(other.Ref)
+					} else if other.Ref.Part > 0 {
+						parts[other.Ref.Part-1].blockedBy = side.Rule.Ref.String()
+					}
 				}
 			}
 		}
@@ -85,6 +92,7 @@ func FindUnused(all []*traffic.Connection, s simulate.Sketch) (found []Unused, e
 			p.Caution = r.cautionFor(p, parts, j)
 		}
 		if !p.used && (p.whole == nil || p.whole.used) {
+			p.BlockedBy = p.blockedBy
 			found = append(found, p.Unused)
 		}
 	}
