@@ -46,6 +46,9 @@ func (a *app) runFlowsDenied(ctx context.Context, q *historyQuery) error {
 		return err
 	}
 
+	for _, w := range open.Warnings {
+		_, _ = fmt.Fprintln(a.errOut, "warning:", printable(w))
+	}
 	err = a.show(open, func() error {
 		defer printCoverage(a.errOut, open.Coverage)
 		return writePrintable(a.out, append(denialLines(open), denialTotals(open)...))
@@ -71,6 +74,9 @@ func denialLines(open recording.OpenDenials) (lines []string) {
 		for _, d := range group[:min(len(group), denialsPerClient)] {
 			line := fmt.Sprintf("%s -> %s %s, at %s, %s ago",
 				d.From, d.To, strings.TrimSpace(d.Port+" "+d.Request), strings.Join(d.At, " and "), age(open.Coverage.Until.Sub(d.Last)))
+			if d.Engine != "" {
+				line += ", blocked by " + d.Engine
+			}
 			if d.Unreviewed {
 				line += " (not judged again, so it may be allowed by now)"
 			}

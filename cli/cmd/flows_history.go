@@ -87,7 +87,7 @@ func (a *app) flowsHistory() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			record, err := agents.History(c.Context(), q.Query)
+			record, err := agents.CorrectedHistory(c.Context(), q.Query)
 			if err != nil {
 				return err
 			}

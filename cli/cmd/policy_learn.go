@@ -144,6 +144,9 @@ func describeOpening(o denials.Opening, deadline time.Time) []string {
 		"deny rules and the Admin tier still apply; Baseline, HTTP, DNS and TLS rules give way",
 		callers,
 	}
+	if o.Engine != "" {
+		lines = append(lines, o.Engine+" still blocks what the NetworkPolicies deny; such a call gets its rule, but passes only once you apply that")
+	}
 	if len(o.Cut) > 0 {
 		lines = append(lines, "these lose their access to it: "+strings.Join(o.Cut, ", "))
 	}

@@ -112,6 +112,13 @@ func (a Agents) Recording(ctx context.Context, q Query, allLabels bool, newest N
 	}
 	in.source = a.flag()
 
+	if err == nil {
+		engine := a.readEngine(ctx)
+		in.engine = engine.Engine
+		in.Warnings = append(in.Warnings, engine.warnings()...)
+		in.Record, in.blocked, err = engine.correct(in.Record)
+	}
+
 	// What cannot be read of the cluster's objects is only worth a warning.
 	if err == nil && a.Cluster != nil {
 		var unread []string

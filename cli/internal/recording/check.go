@@ -90,11 +90,10 @@ func (c Check) judgeRecorded(ctx context.Context, s survey) (Outcome, error) {
 		return Outcome{}, err
 	}
 
-	result, err := runOnAllNodes(check)
+	result, err := runOnAllNodes(&check, s.engine(ctx, c.Agents))
 	if err != nil {
 		return Outcome{}, err
 	}
-	result.Denied = slices.DeleteFunc(result.Denied, check.Cluster.HasGoneEnd)
 	result.Warnings = append(result.Warnings, denials.Summary(result.Denied, c.Agents.flag())...)
 
 	// This is advice, so its failure does not hide the verdicts.
@@ -139,8 +138,8 @@ func (c Check) readPolicies(ctx context.Context, s survey) (check staged.Check, 
 	return check, err
 }
 
-// runOnAllNodes refuses a record that lacks a node.
-func runOnAllNodes(check staged.Check) (staged.Result, error) {
+// runOnAllNodes corrects the record of a check by the second engine, and runs it. It refuses a record that lacks a node.
+func runOnAllNodes(check *staged.Check, engine secondEngine) (staged.Result, error) {
 	for _, n := range check.Record.Nodes {
 		// A copy lacks the open connections.
 		if n.FromCopy || (n.Problem != "" && !n.Gone && len(n.Watched)+len(n.Modes) == 0) {
@@ -148,5 +147,15 @@ func runOnAllNodes(check staged.Check) (staged.Result, error) {
 		}
 	}
 
-	return check.Run()
+	corrected, blocked, err := engine.correct(check.Record)
+	if err != nil {
+		return staged.Result{}, err
+	}
+	check.Record = corrected
+	check.Engine = engine.Name
+
+	result, err := check.Run()
+	result.Denied = slices.DeleteFunc(result.Denied, check.Cluster.HasGoneEnd)
+	result.Warnings = slices.Concat(engine.warnings(), blocked.Warnings(engine.Name, result.Denied), result.Warnings)
+	return result, err
 }

@@ -45,6 +45,15 @@ func (a Agents) FillRequest(ctx context.Context, request *denials.Request, files
 		return err
 	}
 
+	engine := s.engine(ctx, a)
+	request.Engine = engine.Engine
+	for _, text := range engine.warnings() {
+		files.Warn(source.Problem{Warning: true, Text: text})
+	}
+	if request.Record, _, err = engine.correct(request.Record); err != nil {
+		return err
+	}
+
 	request.Complete = true
 	request.Policies, err = readApplied(options, files.Paths...)
 	return err

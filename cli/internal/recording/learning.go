@@ -48,6 +48,7 @@ func (a Agents) PrepareLearning(ctx context.Context, request denials.Request, fi
 
 	l := &Learning{agents: a, files: files, request: request}
 	l.request.Complete = true
+	l.request.Engine, _ = a.Cluster.Engine(ctx) // the warnings about an unknown one state their condition
 	if l.kube, err = kubeclient.New(a.Cluster.Options); err != nil {
 		return nil, err
 	}

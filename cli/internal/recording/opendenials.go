@@ -19,8 +19,11 @@ type OpenDenial struct {
 	At      []string  `json:"at"` // the directions that deny it
 	Last    time.Time `json:"last"`
 	Command string    `json:"command,omitempty"` // writes its rules
+	Engine  string    `json:"engine,omitempty"`  // the other plugin that blocks it
 	// Unreviewed says that no agent has judged it again, so it may be allowed by now.
 	Unreviewed bool `json:"unreviewed,omitempty"`
+
+	newest *history.Row
 }
 
 // OpenDenials are those of some agents since a time.
@@ -33,17 +36,33 @@ type OpenDenials struct {
 	Audited  []string        `json:"audited"`    // the namespaces with pods whose denials are let through
 	Coverage history.Summary `json:"coverage"`
 
-	Unasked error `json:"-"` // names a node whose denials are missing
+	Unasked  error    `json:"-"` // names a node whose denials are missing
+	Warnings []string `json:"-"`
 }
 
 // OpenDenials looks back for history.DenialLifetime, unless the query has a time.
 func (a Agents) OpenDenials(ctx context.Context, q Query) (OpenDenials, error) {
-	record, err := a.History(ctx, Query{Namespace: q.Namespace, review: true, onlyDenied: true})
+	// Weir has let a call pass that a second engine blocks, so those are found among all rows.
+	engine := a.readEngine(ctx)
+	record, err := a.History(ctx, Query{Namespace: q.Namespace, review: true, onlyDenied: engine.Name == ""})
 	if err != nil {
 		return OpenDenials{}, err
 	}
 	a.reviewDeparted(ctx, record)
-	return openDenialsOf(record, q, a.flag()), nil
+
+	record, blocked, err := engine.correctAndReview(record)
+	if err != nil {
+		return OpenDenials{}, err
+	}
+
+	open := openDenialsOf(record, q, a.flag())
+	for i, d := range open.Denials {
+		if blocked.Has(d.newest) {
+			open.Denials[i].Engine = engine.Name
+		}
+	}
+	open.Warnings = engine.warnings()
+	return open, nil
 }
 
 func openDenialsOf(record *history.Record, q Query, source string) OpenDenials {
@@ -101,6 +120,7 @@ func openDenialOf(rows []*history.Row, source string) OpenDenial {
 		Last:       newest.Last,
 		Command:    newest.AllowCommand(source),
 		Unreviewed: !slices.ContainsFunc(rows, func(r *history.Row) bool { return r.Review != "" }),
+		newest:     newest,
 	}
 	d.From, d.To = newest.Names()
 

@@ -67,7 +67,7 @@ func (a Agents) readOptions(config *gen.Config, files PolicyFiles) (workspace.Op
 	}, nil
 }
 
-const calicoDoesNotCount = "Calico's policies do not count here, because Weir does not enforce them"
+const calicoDoesNotCount = "Calico's own policies are not judged here, because Weir does not enforce them; Calico may deny more"
 
 // readApplied returns the cluster of the options as it is after the files are applied.
 func readApplied(options workspace.Options, files ...string) (simulate.Sketch, error) {

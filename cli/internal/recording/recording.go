@@ -6,8 +6,10 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/offline/blocked"
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
@@ -20,6 +22,9 @@ type Recording struct {
 
 	source string                // the flag or argument that makes weir policy suggest read it again
 	joined []*traffic.Connection // see connections
+
+	engine  otherengine.Engine
+	blocked blocked.Calls // by that engine; Record has them as denied
 }
 
 func ofEvents(events []gen.Event) Recording {
@@ -47,6 +52,15 @@ func (in *Recording) connections(namespace string) []*traffic.Connection {
 		}
 	}
 	return in.joined
+}
+
+// isBlocked reports whether an event is of a call that the second engine blocks.
+func (in *Recording) isBlocked(e *gen.Event) bool {
+	if len(in.blocked) == 0 {
+		return false
+	}
+	row, ok := history.RowOf(e, func(string) bool { return true })
+	return ok && in.blocked.Has(&row)
 }
 
 // touchesNamespace takes an empty namespace for all.

@@ -39,6 +39,7 @@ func (in *Recording) judgeSettled(o suggest.Options) (await func() (settled.Repo
 // Suggest returns the policies, with a warning for each connection that they do not allow.
 func (in Recording) Suggest(o suggest.Options) (r suggest.Result, err error) {
 	connections := in.connections(o.Namespace)
+	o.Layout.Engine = in.engine
 	if o.Layout.Grow {
 		o.Layout.Closed = traffic.FindClosed(in.Record.Rows())
 	}
@@ -47,7 +48,7 @@ func (in Recording) Suggest(o suggest.Options) (r suggest.Result, err error) {
 		r, err = suggest.FromHistory(connections, in.Cluster, o)
 		r.Notes = append(in.Record.Summary(o.Namespace).Lines(), r.Notes...)
 	} else {
-		events := slices.DeleteFunc(in.Events, func(e gen.Event) bool { return isIrrelevant(&e, o.Namespace) })
+		events := slices.DeleteFunc(in.Events, func(e gen.Event) bool { return isIrrelevant(&e, o.Namespace) || in.isBlocked(&e) })
 		r, err = suggest.FromEvents(events, in.Cluster, o)
 	}
 	if err != nil {
@@ -134,5 +135,6 @@ func (in *Recording) deniedWarnings(leftOut []*traffic.Connection, r suggest.Res
 	leftOut = slices.DeleteFunc(leftOut, func(c *traffic.Connection) bool {
 		return slices.Contains(reopened, c.String()) || in.Cluster.HasGoneEnd(c)
 	})
+	list = append(list, warnings.Of(warnings.Blocked, in.blocked.Warnings(in.engine.Name, leftOut)...)...)
 	return append(list, warnings.Of(warnings.LeftOut, denials.Summary(leftOut, in.source)...)...), err
 }

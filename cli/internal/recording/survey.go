@@ -12,6 +12,7 @@ import (
 	"github.com/weirnet/weir/cli/internal/livecluster"
 	"github.com/weirnet/weir/cli/internal/olderagent"
 	"github.com/weirnet/weir/internal/offline/staged"
+	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/client"
 )
 
@@ -31,6 +32,14 @@ func (c Check) survey(ctx context.Context) survey {
 		return c.surveyCluster(ctx)
 	}
 	return c.surveyAgent(ctx, c.Agents.Local)
+}
+
+// engine is readEngine for a caller that has asked the agents. Only chained mode has room for a second one.
+func (s survey) engine(ctx context.Context, a Agents) secondEngine {
+	if !s.chained {
+		return secondEngine{Engine: otherengine.Engine{IsAbsent: true}}
+	}
+	return a.readEngine(ctx)
 }
 
 func (q Query) covers(namespace string) bool {

@@ -56,10 +56,12 @@ func (u Unapplied) Read(ctx context.Context) (func(*history.Record) (staged.Resu
 	if err != nil {
 		return nil, err
 	}
+	engine := s.engine(ctx, c.Agents)
+
 	return func(record *history.Record) (staged.Result, error) {
 		check := policies
 		check.Record = record
-		result, err := runOnAllNodes(check)
+		result, err := runOnAllNodes(&check, engine)
 		result.Warnings = slices.Concat(warnings, result.Warnings)
 		if len(result.Withdrawn) > 0 {
 			result.Warnings = append(result.Warnings, "no longer allowed: "+strings.Join(result.Withdrawn, "; "))

@@ -36,6 +36,7 @@ type Check struct {
 	StartedAt       func(inventory.Pod) time.Time // needed with a Cluster
 	Unread          []string                      // warnings about what Cluster lacks
 	InForce, Staged simulate.Sketch
+	Engine          string // another plugin that enforces the NetworkPolicies; the Record has its blocked calls as denied
 	Namespace       string // of the pods whose policies count; empty: all
 	SkipOpen        bool   // the caller lists the open connections itself, except those that Result.Supersedes
 }
@@ -97,6 +98,7 @@ func (q Check) Run() (Result, error) {
 	all := q.Cluster.Connections(q.Record)
 	r := Result{Coverage: q.Record.Summary(q.Namespace), Connections: all, judgedByName: map[outsidePort]bool{}}
 	r.Withdrawn = clauses.Change{Before: q.InForce.Policies, After: q.Staged.Policies, Mode: q.Staged.Mode}.Withdrawn(q.Namespace)
+	r.Withdrawn = append(r.Withdrawn, q.withdrawnFromEngine(r.Withdrawn)...)
 
 	passing, restricted, err := q.stillPassing(all)
 	if err != nil {
@@ -120,7 +122,7 @@ func (q Check) Run() (Result, error) {
 	lines := map[gen.Disruption]history.Row{}
 	var list warnings.List
 	cutElsewhere := map[string]*traffic.Connection{} // by namespace
-	unseenLabels, err := Judge(passing, q.Staged, func(c *traffic.Connection, v replay.Verdict) {
+	unseenLabels, err := q.judgeInBothEngines(passing, func(c *traffic.Connection, v replay.Verdict) {
 		if v.Unjudged == nil {
 			r.Judged++
 		}
@@ -234,7 +236,7 @@ func (q Check) stillDenied() (denied []*traffic.Connection, err error) {
 		return r.Outcome == history.Denied && (q.Namespace == "" || r.From.Namespace() == q.Namespace || r.To.Namespace() == q.Namespace)
 	})
 
-	_, err = Judge(recorded, q.Staged, func(c *traffic.Connection, v replay.Verdict) {
+	_, err = Judge(recorded, q.withEngine(q.Staged), func(c *traffic.Connection, v replay.Verdict) {
 		if v.Unjudged != nil || v.Verdict != types.Allow || (v.NeedsName && !MayLookUp(v, c.To.Names)) {
 			denied = append(denied, c)
 		}
