@@ -52,7 +52,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 			Chained: c.chained.On, HistoryDays: c.history.days, HistoryOTLP: c.history.otlp, DataDir: c.DataDir, Boot: boot,
 			HoldsPods: c.chained.Mode == chained.Enforce, UDPIdle: c.udpIdle,
 		}.Module(),
-		denialscell.Config{Kubernetes: c.kubernetes.client, Events: c.history.events}.Module(),
+		denialscell.Config{Kubernetes: c.kubernetes.client, Events: c.history.events, Chained: c.chained}.Module(),
 		copycell.Config{On: c.history.copy && c.history.days > 0, Node: c.NodeName, Kubernetes: c.kubernetes.client}.Module(),
 		{ID: "settings", Does: "the settings in force", Provide: []any{c.openSettings}},
 		metricscell.Config{Addr: c.metrics, Flows: c.flowsAt, Context: c.FlowMetricsContext, Aliases: c.MetricsCompat != "", Kubernetes: c.kubernetes.client}.Module(),

@@ -8,9 +8,13 @@
 //	                    |  |  '--Mark----------------> GetHistory
 //	                 Judge '-----Run-----------------> denialevents
 //
+// In chained mode, another plugin may enforce the NetworkPolicies and drop a call before the server's node sees it.
+// So the client's node predicts the denials by Weir's policies at such a server. The call fails whichever engine
+// drops it, so the agent need not know whether there is one.
+//
 // # Rules
 //
 //   - A row that was not judged, or cannot be, stays open.
 //   - A review has a time limit, within which the clients take turns. So a scan delays only its own rows.
-//   - While the last hour has no denial, nothing runs.
+//   - While the last hour has no denial, nothing runs, unless denials are predicted.
 package opendenials

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/internal/chained"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/why/rejudge"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -22,6 +23,7 @@ const maxSearchedLabels = 5
 type Judge struct {
 	Explainer why.Explainer
 	Networks  *PodNetworks
+	Chained   chained.Settings
 }
 
 // Judge is a JudgeFunc. Of the end that has not denied, only deny rules count; it has a row of its own once it denies too.

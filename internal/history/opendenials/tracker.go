@@ -52,20 +52,25 @@ type datedVerdict struct {
 
 // Tracker is safe for concurrent use.
 type Tracker struct {
+	// Predict may be nil. Set it before Run.
+	Predict PredictFunc
+
 	recorder Recorder
 	judge    JudgeFunc
+	started  time.Time
 
 	changed   chan struct{}
 	changedAt atomic.Int64             // of the policies, in Unix nanoseconds
 	open      atomic.Pointer[[]Denial] // one for each connection, the newest first
 
-	mu       sync.Mutex // held during a review
-	verdicts map[history.Key]datedVerdict
+	mu          sync.Mutex // held during a review
+	verdicts    map[history.Key]datedVerdict
+	predictions map[history.Key]prediction // by the rows of the egress
 }
 
 // New returns a tracker that knows no denial until it runs.
 func New(recorder Recorder, judge JudgeFunc) *Tracker {
-	t := &Tracker{recorder: recorder, judge: judge, changed: make(chan struct{}, 1)}
+	t := &Tracker{recorder: recorder, judge: judge, started: time.Now(), changed: make(chan struct{}, 1)}
 	t.open.Store(&[]Denial{})
 	return t
 }
@@ -88,7 +93,7 @@ func (t *Tracker) Run(ctx context.Context, report func(context.Context, []Denial
 		case <-ctx.Done():
 		}
 
-		if !hasRecent {
+		if !hasRecent && t.Predict == nil {
 			select {
 			case <-t.recorder.Denied():
 			case <-ctx.Done():
@@ -97,13 +102,14 @@ func (t *Tracker) Run(ctx context.Context, report func(context.Context, []Denial
 	}
 }
 
-// Mark gives the denied rows of the recorder's answer their reviews.
+// Mark gives the denied rows of the recorder's answer their reviews, and adds the predicted denials of its calls.
 func (t *Tracker) Mark(record *history.Record) {
-	if !slices.ContainsFunc(record.Rows(), isDenied) {
+	if t.Predict == nil && !slices.ContainsFunc(record.Rows(), isDenied) {
 		return
 	}
 
 	verdicts, _ := t.review(record.Since, answerBudget)
+	t.addPredicted(record)
 	for _, row := range record.Rows() {
 		if review := verdicts[row.Key].Review; review != "" {
 			marked := *row
@@ -152,6 +158,7 @@ func (t *Tracker) review(since time.Time, budget time.Duration) (_ map[history.K
 // loadDenied returns the denied rows between known ends, the newest first. It begins a new map with the verdicts that still count.
 func (t *Tracker) loadDenied() (denied []*history.Row) {
 	rows := t.recorder.Rows()
+	rows = append(slices.Clip(rows), t.predictedDenials(rows)...)
 	former := t.verdicts
 	t.verdicts = map[history.Key]datedVerdict{}
 	if !slices.ContainsFunc(rows, isDenied) {

@@ -29,11 +29,11 @@ func (s *Server) GetHistory(ctx context.Context, r *flowv1.GetHistoryRequest, ou
 	}
 	return transport.ServeHistory(r, out, func(since time.Time) (*history.Record, error) {
 		record := s.Recorder.History(ctx, since, r.Namespace, r.Open)
-		if r.OnlyDenied {
-			record.Set = record.Where(func(row *history.Row) bool { return row.Outcome == history.Denied })
-		}
 		if r.Review && s.Denials != nil {
 			s.Denials.Mark(record)
+		}
+		if r.OnlyDenied {
+			record.Set = record.Where(func(row *history.Row) bool { return row.Outcome == history.Denied })
 		}
 		return record, nil
 	})

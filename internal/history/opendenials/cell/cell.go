@@ -6,6 +6,7 @@ import (
 
 	"github.com/cilium/hive/cell"
 
+	"github.com/weirnet/weir/internal/chained"
 	"github.com/weirnet/weir/internal/history/denialevents"
 	"github.com/weirnet/weir/internal/history/opendenials"
 	"github.com/weirnet/weir/internal/history/recorder"
@@ -21,6 +22,7 @@ import (
 type Config struct {
 	Kubernetes *k8s.Client // may be nil
 	Events     bool
+	Chained    chained.Settings
 }
 
 // Module judges denied connections again, and reports the open ones.
@@ -28,7 +30,7 @@ func (c Config) Module() startup.Module {
 	return startup.Module{
 		ID:      "denials",
 		Does:    "the denied connections that lack a rule",
-		Provide: []any{newTracker},
+		Provide: []any{c.newTracker},
 		Steps: []startup.Step{
 			startup.Loop("remembering the pod networks", followNetworks, startup.Sources),
 			startup.Loop("judging denials again", c.track, startup.Runtime),
@@ -36,12 +38,15 @@ func (c Config) Module() startup.Module {
 	}
 }
 
-func newTracker(rows *recorder.Recorder, explainer why.Explainer, source *filesource.Source) (*opendenials.Tracker, *opendenials.PodNetworks) {
+func (c Config) newTracker(rows *recorder.Recorder, explainer why.Explainer, source *filesource.Source) (*opendenials.Tracker, *opendenials.PodNetworks) {
 	explainer.Encryption, explainer.Gateways = nil, nil // the path changes no verdict
 	explainer.SourceStates = source.Sources             // the other end may be on another node
-	judge := opendenials.Judge{Explainer: explainer, Networks: &opendenials.PodNetworks{}}
+	judge := opendenials.Judge{Explainer: explainer, Networks: &opendenials.PodNetworks{}, Chained: c.Chained}
 
 	tracker := opendenials.New(rows, judge.Judge)
+	if c.Chained.On && c.Chained.EnforcesAny() {
+		tracker.Predict = judge.Predict
+	}
 	explainer.Policies.ObserveObjects(func(_, _ []*types.Policy, _ uint64) { tracker.PoliciesChanged() })
 	return tracker, judge.Networks
 }
