@@ -58,6 +58,13 @@ func (d *DirectionPolicy) NeedsLookup(r *ResolvedRule) bool {
 	})
 }
 
+// AllowsLookup reports whether a DNS rule allows one of the names. Only such a lookup passes the proxy, and opens an address.
+func (d *DirectionPolicy) AllowsLookup(names ...string) bool {
+	return slices.ContainsFunc(d.Rules, func(r ResolvedRule) bool {
+		return r.L7 != nil && types.Selecting(r.L7.DNS, names...) != nil
+	})
+}
+
 // unproxiedEntry returns the line that replaces a redirect by the rules, if there is one.
 // The rules are those of a set, strongest first; id is the peer.
 func (d *DirectionPolicy) unproxiedEntry(x *Index, id identity.NumericIdentity, rules []*ResolvedRule) (types.Entry, bool) {

@@ -10,7 +10,7 @@
 //
 // Host ports come from the Pod objects. A suggested change is tested against each verdict on the way, and against each
 // source that the backend may see. In a recorded flow, a DNS name stands for its address, as far as that is open for
-// the pod.
+// the pod. A name that was only watched counts for an audited pod whose DNS rule allows the lookup.
 //
 // # Neighbours
 //

@@ -54,11 +54,12 @@ func (x Explainer) explainFlow(q Question) (target.Result, error) {
 	x.source = from
 	a := x.answer(from, x.withNames(to), asked)
 
-	if named, ok := x.afterLookup(a, e.Destination.Names); ok && (from.Endpoint == 0 || e.Outcome != "dropped") {
+	named, ok := x.afterLookup(a, e.Destination.Names)
+	mayLookUp := from.Policy != nil && from.Policy.Egress.AllowsLookup(e.Destination.Names...)
+	if ok && mayLookUp && (from.Endpoint == 0 || e.Outcome != "dropped") {
 		a = named // the pod looks the name up again before its next connection
 	} else if ok {
-		a.To.Unnamed = cmp.Or(a.To.Unnamed, "a rule allows the name, but the address is not open for this pod: "+
-			cmp.Or(x.limitOfNames(), "let it look the name up again, through a DNS rule and at a trusted server"))
+		a.To.Unnamed = cmp.Or(a.To.Unnamed, x.lookupAdvice())
 		a = x.answer(from, a.To, asked)
 	} else if a.To.Unnamed != "" && e.Destination.AnswerExpired.IsZero() { // no lookup would help
 		a.To.Unnamed = ""
@@ -68,18 +69,16 @@ func (x Explainer) explainFlow(q Question) (target.Result, error) {
 }
 
 // afterLookup returns the answer for a source that has just looked the names up, if only that would allow it.
-func (x *Explainer) afterLookup(a target.Answer, names []string) (target.Answer, bool) {
+func (x Explainer) afterLookup(a target.Answer, names []string) (target.Answer, bool) {
 	e := a.Explanation
-	to := a.To
-	selectors := policytypes.Selecting(policytypes.NameSelectors(e.Policies), names...)
-	if e.Verdict == policytypes.Allow || !to.Labels.HasWorld() || selectors == nil {
+	if e.Verdict == policytypes.Allow {
 		return a, false
 	}
 
-	to.Labels = policytypes.NameLabels(to.Addr, selectors)
-	to.Names = names
-	to.Unnamed = ""
-	x.index, to.Identity = explain.WithIdentity(x.index, to.Labels)
+	to, ok := x.asLookedUp(a.To, names)
+	if !ok {
+		return a, false
+	}
 	a = x.answer(a.From, to, e.Question)
 	return a, a.Explanation.Verdict == policytypes.Allow
 }

@@ -206,5 +206,5 @@ func (c cluster) Split(within []netip.Prefix) (outside []target.Region, inside [
 }
 
 func (c cluster) Question(from, to target.End) (*policy.Index, explain.Question) {
-	return c.index, explain.Question{From: from.Peer, To: to.Peer, Policies: c.policies}
+	return c.indexWith(to), explain.Question{From: from.Peer, To: to.Peer, Policies: c.policies}
 }

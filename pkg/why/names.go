@@ -1,12 +1,16 @@
 package why
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/weirnet/weir/pkg/flow"
+	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/policy"
+	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/target"
 )
@@ -29,7 +33,7 @@ func (x Explainer) withNames(e target.End) target.End {
 				e.Unnamed += "; " + limit
 			}
 		}
-		return e
+		return x.withWatchedNames(e)
 	}
 	e.Identity, e.Labels = id, x.labelsOf(id)
 	selectors := x.Names.SelectorsOf(id)
@@ -43,6 +47,64 @@ func (x Explainer) withNames(e target.End) target.End {
 		}
 	}
 	return e
+}
+
+// withWatchedNames revises an address that is not open for the source, but was in a DNS answer to it.
+//
+// Audit sends no lookup through the proxy, so an audited pod is judged as after its next one, as its flows are.
+// For any other pod, and without a DNS rule, the address stays closed, and the answer says that the lookup is missing.
+func (x Explainer) withWatchedNames(e target.End) target.End {
+	source := x.source
+	if x.WatchedNames == nil || source.Endpoint == 0 || source.Policy == nil {
+		return e
+	}
+
+	names := x.WatchedNames(source.Endpoint, source.Name, e.Addr)
+	egress := &source.Policy.Egress
+	if source.Audit && egress.AllowsLookup(names...) {
+		if named, ok := x.asLookedUp(e, names); ok {
+			return named
+		}
+	}
+
+	selectsName := func(p types.Peer) bool { return p.Name != "" && slices.ContainsFunc(names, p.Name.Matches) }
+	allowsName := func(r policy.ResolvedRule) bool { return slices.ContainsFunc(r.Peers, selectsName) }
+	if slices.ContainsFunc(egress.Rules, allowsName) {
+		e.Unnamed = cmp.Or(e.Unnamed, x.lookupAdvice())
+	}
+	return e
+}
+
+// asLookedUp returns an outside address as it is after a lookup of the names through the proxy. It fails if no
+// policy selects any of them. The identity is made up, so only indexWith knows it.
+func (x Explainer) asLookedUp(e target.End, names []string) (target.End, bool) {
+	_, policies := x.Policies.Policies()
+	selectors := types.Selecting(types.NameSelectors(policies), names...)
+	if !e.Labels.HasWorld() || selectors == nil {
+		return e, false
+	}
+
+	e.Labels = types.NameLabels(e.Addr, selectors)
+	e.Names = names
+	e.Unnamed = ""
+	_, e.Identity = explain.WithIdentity(x.index, e.Labels)
+	return e, true
+}
+
+// indexWith returns an index that knows the identity of a destination, also one that asLookedUp has made up.
+func (x Explainer) indexWith(to target.End) *policy.Index {
+	if _, known := x.index.Labels(to.Identity); known || to.Names == nil {
+		return x.index
+	}
+
+	index, _ := x.index.Apply(policy.Events{Added: identity.IdentityMap{to.Identity: to.Labels}})
+	return index
+}
+
+// lookupAdvice is for an address that is closed although a rule allows its name.
+func (x Explainer) lookupAdvice() string {
+	return "a rule allows the name, but the address is not open for this pod: " +
+		cmp.Or(x.limitOfNames(), "let it look the name up again, through a DNS rule and at a trusted server")
 }
 
 // maxNames is the most names of one address in an explanation.

@@ -74,6 +74,8 @@ type Explainer struct {
 	NamesFull    func() bool // whether the DNS proxy has lately left addresses closed because of a limit
 	// LookedUp returns the addresses of a name in the answers that an endpoint got, whether or not they are open. It may be nil.
 	LookedUp func(endpoint uint16, pod, name string) []netip.Addr
+	// WatchedNames is the reverse of LookedUp: it returns the names of an address in those answers. It may be nil.
+	WatchedNames func(endpoint uint16, pod string, addr netip.Addr) []string
 
 	index        *policy.Index                    // also has the identities of a flow that no pod has any more
 	predictor    func() *predictor                // made at most once for a question
@@ -209,7 +211,7 @@ func isLoopback(from, to target.End) bool { return from.Addr == to.Addr && hasOw
 func (x Explainer) answer(from, to target.End, q explain.Question) target.Answer {
 	q.From, q.To = from.Peer, to.Peer
 	_, q.Policies = x.Policies.Policies()
-	a := target.Answer{Family: target.IPv4, Explanation: explain.Explain(x.index, q), From: from, To: to,
+	a := target.Answer{Family: target.IPv4, Explanation: explain.Explain(x.indexWith(to), q), From: from, To: to,
 		Connection: fmt.Sprintf("%s -> %s %s", from.Name, to.Name, explain.PortText(q.Proto, q.Port))}
 	if to.Addr.Is6() {
 		a.Family = target.IPv6

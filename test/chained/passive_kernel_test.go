@@ -166,12 +166,23 @@ func TestAWatchedAnswerNamesFlowsAndOpensNothing(t *testing.T) {
 		require.Empty(t, connect(s.stranger, family).Destination.Names)
 	}
 	const byName = "{toFQDNs: [{matchName: example.com}]}"
+	n.writePolicy(s.client, "egress: [{toFQDNs: [{matchName: rare.example.com}]}]")
+	require.NotContains(t, n.why(1, "x/client", "example.com:8081"), "among the peers", "that would open nothing without a DNS rule")
+
 	n.writePolicy(s.client, "egress: ["+byName+"]")
 	require.Equal(t, "audit", connect(s.client, 0).Outcome, "no rule allows the lookup")
+	n.requireLookupAdvice("x/client", "example.com:8081")
+	n.requireLookupAdvice("--last", "denied")
+
 	const withLookups = byName + ", {toEntities: [world], toPorts: [{ports: [{port: '53', protocol: UDP}], rules: {dns: [{matchPattern: '*'}]}}]}"
 	n.writePolicy(s.client, "egress: ["+withLookups+", {toFQDNs: [{matchName: rare.example.com}]}]")
 	e := connect(s.client, 0)
 	require.True(t, e.NeedsLookup && e.Outcome == "forwarded", "%+v", e)
+	for _, host := range []string{"example.com", outsideAddrs[0].String(), "[" + outsideAddrs[1].String() + "]"} {
+		require.Contains(t, n.why(0, "x/client", host+":8081"), "counts as example.com after a lookup through the DNS proxy")
+	}
+	n.why(1, "x/client", "world:8081")
+
 	out, code := n.runWeir("check", "enforcement")
 	require.Regexp(t, `enforcement +reset +x/client +example.com .*had no lookup through the proxy`, out)
 	require.NotRegexp(t, `enforcement +cut`, out)
@@ -190,6 +201,7 @@ func TestAWatchedAnswerNamesFlowsAndOpensNothing(t *testing.T) {
 	s.lookUp(outsideAddrs[0], "example.com.", dns.TypeA)
 	n.restart("--chained-mode=enforce")
 	n.requireDropped(defaultDeny, s.client, outsideAddrs, 8081)
+	n.why(1, "x/client", outsideAddrs[0].String()+":8081")
 
 	n.writePolicy(s.client, "egress: ["+byName+", {toEntities: [world], toPorts: [{ports: [{port: '53', protocol: UDP}]}]}]")
 	for family, kind := range []dns.Type{dns.TypeA, dns.TypeAAAA} {
@@ -199,6 +211,23 @@ func TestAWatchedAnswerNamesFlowsAndOpensNothing(t *testing.T) {
 		denial := n.awaitFlow("the denial", since, func(e gen.Event) bool { return e.Type == gen.EventDrop && e.Destination.Port == 8081 })
 		require.Equal(t, []string{"example.com"}, denial.Destination.Names)
 	}
+	n.requireLookupAdvice("x/client", "example.com:8081")
+}
+
+// why checks the exit code of "weir why", and returns its output.
+func (n *node) why(want int, args ...string) string {
+	n.t.Helper()
+	out, code := n.runWeir(append([]string{"why"}, args...)...)
+	require.Equal(n.t, want, code, out)
+	return out
+}
+
+// requireLookupAdvice checks that "weir why" denies for lack of a lookup, and proposes no further rule.
+func (n *node) requireLookupAdvice(args ...string) {
+	n.t.Helper()
+	out := n.why(1, args...)
+	require.Contains(n.t, out, "a rule allows the name, but the address is not open for this pod")
+	require.NotContains(n.t, out, "would be allowed")
 }
 
 // An agent that is killed in the switch leaves pods that are still audited, but whose new flows Weir translates.

@@ -156,7 +156,10 @@ func (r Reporter) groups() (map[group]int, error) {
 }
 
 func (r Reporter) explain(g group) (explain.Explanation, error) {
-	result, err := r.Explainer.Explain(why.Question{
+	explainer := r.Explainer
+	explainer.WatchedNames = nil // no later lookup helps a connection that is open
+
+	result, err := explainer.Explain(why.Question{
 		From: why.Side{Addr: g.client}, To: why.Side{Addr: g.server.Addr()}, Port: g.server.Port(), Proto: g.protocol,
 	})
 	if err != nil {

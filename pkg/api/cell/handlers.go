@@ -99,6 +99,7 @@ type asked struct {
 func (c Config) newExplainer(m asked) why.Explainer {
 	pods := why.Pods{Tables: m.Tables, Node: c.NodeName, Own: m.Node.Addresses}
 	x := why.Explainer{Policies: m.Policies, Endpoints: m.Endpoints, Addresses: m.Addresses, Names: m.Names, Pods: pods, Sources: m.Source, Host: m.Host, Encryption: m.Encryption.Between, NamesFull: m.namesFull, LookedUp: m.Parser.LookedUp}
+	x.WatchedNames = m.Parser.NamesOf
 	if m.Gateways != nil {
 		x.Gateways = m.Gateways
 	}

@@ -1,8 +1,6 @@
 package cell
 
 import (
-	"slices"
-
 	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/flow"
 	"github.com/weirnet/weir/pkg/policy"
@@ -37,17 +35,11 @@ func (m *sources) ruleAfterLookup(f *flow.Flow) types.RuleID {
 			continue
 		}
 
-		if resolved, err := m.Policies.Resolve(e.Row().Subject()); err == nil && mayLookUp(resolved.Policy, to.Names) {
+		if resolved, err := m.Policies.Resolve(e.Row().Subject()); err == nil && resolved.Policy.Egress.AllowsLookup(to.Names...) {
 			return line.Rule
 		}
 	}
 	return 0
-}
-
-func mayLookUp(p *policy.SelectorPolicy, names []string) bool {
-	return slices.ContainsFunc(p.Egress.Rules, func(r policy.ResolvedRule) bool {
-		return r.L7 != nil && types.Selecting(r.L7.DNS, names...) != nil
-	})
 }
 
 // policyPort returns the number that rules match: the destination port, or the type of ICMP.

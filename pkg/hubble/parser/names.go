@@ -1,6 +1,7 @@
 package parser
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
@@ -98,6 +99,18 @@ func (p *Parser) LookedUp(endpoint uint16, pod, name string) (addrs []netip.Addr
 	}
 	slices.SortFunc(addrs, netip.Addr.Compare)
 	return addrs
+}
+
+// NamesOf returns the DNS names that an address would have in a new flow of an endpoint, whose pod is namespace/name.
+func (p *Parser) NamesOf(endpoint uint16, pod string, addr netip.Addr) []string {
+	p.names.mu.Lock()
+	defer p.names.mu.Unlock()
+
+	a := cmp.Or(p.names.answers[question{pod, endpoint, addr}], p.names.answers[question{"", endpoint, addr}])
+	if a == nil || time.Now().After(a.expires) {
+		return nil
+	}
+	return slices.Clone(a.names)
 }
 
 // name adds the names to the destination of a connection that began at a time.

@@ -300,7 +300,7 @@ func (s search) takesPort(p *types.Policy, r types.Rule) bool {
 
 // fitsAmong reports whether the peer can join those of a rule of cilium.io, which are all of one kind.
 func (s search) fitsAmong(peers []types.Peer) bool {
-	_, peer := s.q.ends(s.j.Direction)
+	subject, peer := s.q.ends(s.j.Direction)
 	who := s.labelsOf(false)
 	outside := who.HasWorld() && !peer.Masqueraded
 	reserved := func(r labels.Requirement) bool {
@@ -308,8 +308,8 @@ func (s search) fitsAmong(peers []types.Peer) bool {
 	}
 	for _, p := range peers {
 		switch {
-		case p.Name != "":
-			return outside && peer.Name != peer.Addr.String()
+		case p.Name != "": // without a DNS rule the name was only watched, and a rule for it would open nothing
+			return outside && peer.Name != peer.Addr.String() && subject.Policy.Egress.AllowsLookup(types.CanonicalName(peer.Name))
 		case p.CIDR != nil:
 			return outside
 		case p.Labels == nil || slices.ContainsFunc(p.Labels.Requirements(), reserved):
