@@ -505,6 +505,7 @@ paths:
         - {name: serverName, in: query, description: "The server name of a TLS ClientHello to judge, or - for one without a name.", schema: {type: string, x-go-type-skip-optional-pointer: false}}
         - {name: ech, in: query, description: "That ClientHello is encrypted.", schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
         - {name: flow, in: query, description: "An Event in JSON. Its ends are judged with the identities that they had, in place of from and to.", schema: {type: string, x-go-type-skip-optional-pointer: false}}
+        - {name: engine, in: query, description: "The name of another plugin that enforces the NetworkPolicies too. A connection then needs its verdict as well.", schema: {type: string, x-go-type-skip-optional-pointer: false}}
         - {name: each, in: query, description: "Make a part of each connection, for a caller that asks the nodes of the other ends. The text of the whole is then only its first line, and each explanation has an outline.", schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
       responses:
         "200":

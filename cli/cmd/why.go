@@ -59,7 +59,7 @@ func (a *app) runWhy(c *cobra.Command, args []string, o *whyOptions) error {
 	switch {
 	case err != nil:
 	case wanted:
-		e, err = o.live.why(c.Context(), q, o)
+		e, err = a.whyInCluster(c.Context(), q, o)
 	default:
 		e, err = a.agent().WhyRequest(c.Context(), q.from, q.to, q.port, q.proto, o.request)
 	}

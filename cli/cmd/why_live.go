@@ -3,12 +3,42 @@ package cmd
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/internal/bothends"
+	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/target"
 )
+
+// whyInCluster judges a connection in Weir and in the cluster's second engine, and warns of what neither verdict shows.
+func (a *app) whyInCluster(ctx context.Context, q whyQuestion, o *whyOptions) (gen.Explanation, error) {
+	engine, unread := o.live.cluster().Engine(ctx)
+	o.request.Engine = engine.Name
+
+	e, err := o.live.why(ctx, q, o)
+	switch {
+	case err != nil:
+	case engine.HasCalicoPolicies:
+		_, _ = fmt.Fprintln(a.errOut, "warning: Calico's own policies were not judged; weir policy explain --live judges them")
+	case unread != nil && needsOtherKind(e):
+		_, _ = fmt.Fprintln(a.errOut, "warning: a plugin that enforces only NetworkPolicies may block this, and none could be looked for:", printable(unread.Error()))
+	}
+	return e, err
+}
+
+// needsOtherKind reports whether a rule of another kind allows a connection at a pod that a NetworkPolicy isolates.
+func needsOtherKind(e gen.Explanation) bool {
+	isNetworkPolicy := func(p gen.PolicyRef) bool { return p.Kind == k8s.KindNetworkPolicy }
+	for _, j := range []*gen.DirectionVerdict{e.Egress, e.Ingress} {
+		isAllowedByRule := j != nil && j.Verdict == gen.VerdictAllow && j.Rule.Kind == gen.RulePolicy
+		if isAllowedByRule && !isNetworkPolicy(j.Rule.Policy) && slices.ContainsFunc(j.Isolating, isNetworkPolicy) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(e.Parts, needsOtherKind)
+}
 
 // why asks the agents of both ends.
 func (l *liveCluster) why(ctx context.Context, q whyQuestion, o *whyOptions) (gen.Explanation, error) {

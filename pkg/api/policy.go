@@ -197,6 +197,7 @@ func question(p gen.GetWhyParams) (q why.Question, err error) {
 		}
 	}
 	q.Proto = proto
+	q.Engine = value(p.Engine)
 	port := value(p.Port)
 	if proto.IsICMP() {
 		q.PortName = port // ICMP types have names, and 0 is a valid type

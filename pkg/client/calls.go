@@ -251,6 +251,7 @@ type Request struct {
 	ServerName string // "-": the ClientHello has none
 	ECH        bool   // the ClientHello is encrypted
 	Flow       string // an event in JSON, whose ends count in place of those of the question
+	Engine     string // another plugin that enforces the NetworkPolicies too
 }
 
 // WhyRequest is like Why, for a request on the connection.
@@ -266,6 +267,7 @@ func (c *Client) WhyEach(ctx context.Context, from, to, port, proto string, r Re
 func (c *Client) why(ctx context.Context, from, to, port, proto string, r Request, each *bool) (gen.Explanation, error) {
 	p := &gen.GetWhyParams{Each: each, Flow: optional(r.Flow), From: from, To: to, Port: optional(port), Proto: optional(proto),
 		HTTP: optional(r.HTTP), Host: optional(r.Host), Header: r.Headers, DNS: optional(r.DNS), ServerName: optional(r.ServerName)}
+	p.Engine = optional(r.Engine)
 	if r.ECH {
 		p.Ech = &r.ECH
 	}

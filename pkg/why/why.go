@@ -42,6 +42,7 @@ type Question struct {
 	Proto    types.Proto
 	Request  *explain.Request // nil: the question is about the connection
 	Flow     *gen.Event       // if set, its ends count in place of From and To
+	Engine   string           // another plugin that enforces the NetworkPolicies too; empty: none is known
 
 	// VerdictOnly spares a question about a Flow the call to the proxy, which only adds DNS names to the explanation.
 	VerdictOnly bool
@@ -84,12 +85,14 @@ type Explainer struct {
 	ownAddresses func() ([]device.Address, error) // likewise
 	imported     func() []importedPod             // likewise
 	source       target.End                       // of the question, if it is one end
+	engine       string                           // of the question
 }
 
 // Explain judges a question. The result has a single answer unless it is about many ends.
 // If a side or port is not known, it returns an *v1.Error.
 func (x Explainer) Explain(q Question) (target.Result, error) {
 	x.index = x.Policies.Index()
+	x.engine = q.Engine
 	x.predictor = sync.OnceValue(x.newPredictor)
 	x.imported = sync.OnceValue(x.importedPods)
 	x.gatewayPlan = sync.OnceValue(x.newGatewayPlan)
@@ -209,6 +212,7 @@ func isLoopback(from, to target.End) bool { return from.Addr == to.Addr && hasOw
 
 // answer judges the protocol, port and request of q between two ends.
 func (x Explainer) answer(from, to target.End, q explain.Question) target.Answer {
+	from, to = x.besideEngine(from, to, q)
 	q.From, q.To = from.Peer, to.Peer
 	_, q.Policies = x.Policies.Policies()
 	a := target.Answer{Family: target.IPv4, Explanation: explain.Explain(x.indexWith(to), q), From: from, To: to,

@@ -1916,6 +1916,9 @@ type GetWhyParams struct {
 	// Flow An Event in JSON. Its ends are judged with the identities that they had, in place of from and to.
 	Flow *string `form:"flow,omitempty" json:"flow,omitempty"`
 
+	// Engine The name of another plugin that enforces the NetworkPolicies too. A connection then needs its verdict as well.
+	Engine *string `form:"engine,omitempty" json:"engine,omitempty"`
+
 	// Each Make a part of each connection, for a caller that asks the nodes of the other ends. The text of the whole is then only its first line, and each explanation has an outline.
 	Each *bool `form:"each,omitempty" json:"each,omitempty"`
 }
@@ -5139,6 +5142,18 @@ func NewGetWhyRequest(server string, params *GetWhyParams) (*http.Request, error
 		if params.Flow != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "flow", *params.Flow, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Engine != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "engine", *params.Engine, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -11455,6 +11470,19 @@ func (siw *ServerInterfaceWrapper) GetWhy(w http.ResponseWriter, r *http.Request
 			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "flow"})
 		} else {
 			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "flow", Err: err})
+		}
+		return
+	}
+
+	// ------------- Optional query parameter "engine" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "engine", r.URL.Query(), &params.Engine, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		var requiredError *runtime.RequiredParameterError
+		if errors.As(err, &requiredError) {
+			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "engine"})
+		} else {
+			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "engine", Err: err})
 		}
 		return
 	}
