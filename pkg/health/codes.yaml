@@ -247,7 +247,7 @@
       cause: The speaker does not run, cannot reach a router or other speakers, or has refused an object; or a node is [cut off or outdated](load-balancer-failures.md).
       next: Follow the message; see [load balancer addresses](load-balancers.md#finding-faults).
     - code: egress-gateway
-      cause: An egress policy has no gateway, the gateway lacks its address or route or does not answer, or the kernel refuses the rules. The packets are dropped. It also names an open IP family, a shared address, and a source address that depends on the release.
+      cause: An egress policy has no gateway, the gateway lacks its address or route or does not answer, or the kernel refuses the rules. The packets are dropped. It also names an open IP family, a shared address, and an ambiguous source.
       next: Follow the message; see [failures of egress gateways](egress-reference.md#failures).
     - code: egress-connections
       cause: The agent cannot remove connections whose egress address has changed, so they hang.
