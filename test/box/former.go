@@ -25,9 +25,6 @@ const (
 	FirstWithProxy = "349d320"
 )
 
-// lastWithoutLearning is 0.5.0. CI builds it beside the last release, for test/laptop.
-const lastWithoutLearning = "131f3fd0"
-
 // Releases returns the released commits, oldest first.
 func Releases(t testing.TB) (commits []string) {
 	t.Helper()
@@ -100,7 +97,7 @@ func FormerSource(t testing.TB, commit string) string {
 	}
 
 	runScript(t, checkout(), `rm -rf "$2.tmp"; mkdir "$2.tmp"; git archive "$1" | tar -x -C "$2.tmp"`, commit, dir)
-	if releases := Releases(t); commit == releases[len(releases)-1] || commit == lastWithoutLearning {
+	if releases := Releases(t); commit == releases[len(releases)-1] {
 		shareBaseLibraries(t, dir+".tmp")
 	}
 	if err := os.Rename(dir+".tmp", dir); err != nil {

@@ -36,7 +36,9 @@ func TestLivingUnderEnforcement(t *testing.T) {
 	t.Run("the history outlives the agent and its disk", s.historyOutlivesDisk)
 	t.Run("a scan causes no flood and hides no denial", s.scanHidesNothing)
 	t.Run("a setting turns the Events off, and a silent node is no all-clear", s.withoutEventsOrAgent)
-	t.Run("an agent of 0.5.0 has its denials listed, and forbids learning", s.withOlderAgent)
+	if testmode.Long() { // it builds that release
+		t.Run("an agent of 0.5.0 has its denials listed, and forbids learning", s.withOlderAgent)
+	}
 }
 
 const listDenials = "weir flows denied --live"
