@@ -997,7 +997,7 @@ type Judgement struct {
 	Denied        bool                   `protobuf:"varint,2,opt,name=denied,proto3" json:"denied,omitempty"`
 	Rule          *Rule                  `protobuf:"bytes,3,opt,name=rule,proto3" json:"rule,omitempty"`             // without policies
 	Baseline      bool                   `protobuf:"varint,4,opt,name=baseline,proto3" json:"baseline,omitempty"`    // the rule is in the tier Baseline, so an ordinary policy overrides it
-	Isolations    []*Isolation           `protobuf:"bytes,5,rep,name=isolations,proto3" json:"isolations,omitempty"` // by NetworkPolicies, which another plugin may enforce too
+	Isolations    []*Isolation           `protobuf:"bytes,5,rep,name=isolations,proto3" json:"isolations,omitempty"` // the NetworkPolicies of the pod, if none has a rule for the connection
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

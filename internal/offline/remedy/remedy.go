@@ -46,6 +46,7 @@ func For(x *flowv1.ExplainResponse) (r Remedy, err error) {
 	ends := judgements(x, e)
 	for _, j := range ends {
 		if !j.Denied {
+			r.Notes = append(r.Notes, engineNotes(j)...)
 			continue
 		}
 		text, notes, err := allow(e, j)
@@ -136,6 +137,14 @@ func allow(e gen.Event, j *flowv1.Judgement) (text []byte, notes []string, err e
 	}
 	text, err = yaml.Marshal(suggested.Objects[0].Value)
 	return text, append(notes, suggested.Notes...), err
+}
+
+// engineNotes warns of an end at which only a policy of another kind allows the connection.
+func engineNotes(j *flowv1.Judgement) (notes []string) {
+	for _, p := range isolatingPolicies(j) {
+		notes = append(notes, fmt.Sprintf("if your CNI plugin enforces NetworkPolicies, %s needs a rule for the call at %s too", p.Resource, j.Direction))
+	}
+	return notes
 }
 
 // isolatingPolicies returns the NetworkPolicies that isolate the pod of a verdict, with only their names and subjects.

@@ -38,8 +38,12 @@ func Judgements(e explain.Explanation) (out []*flowv1.Judgement) {
 	return out
 }
 
-// isolations returns the NetworkPolicies that isolate the pod of a verdict.
+// isolations returns the NetworkPolicies by which a plugin that reads no other kind would deny a connection.
 func isolations(j *explain.Judgement, policies []*policytypes.Policy) (out []*flowv1.Isolation) {
+	if isAdmitted(j) {
+		return nil
+	}
+
 	for _, p := range policies {
 		if !otherengine.IsNetworkPolicy(p.Resource) || !slices.Contains(j.Isolating, p.Resource) {
 			continue
@@ -52,4 +56,21 @@ func isolations(j *explain.Judgement, policies []*policytypes.Policy) (out []*fl
 		out = append(out, isolation)
 	}
 	return out
+}
+
+// isAdmitted reports whether the NetworkPolicies of a pod have a rule for a connection, or need none.
+func isAdmitted(j *explain.Judgement) bool {
+	matching := []policytypes.RuleRef{j.Rule.Ref}
+	for _, l := range j.Losers {
+		matching = append(matching, l.Ref)
+	}
+	if j.Proxy != nil {
+		for _, r := range j.Proxy.Rules {
+			matching = append(matching, r.Ref)
+		}
+	}
+
+	return slices.ContainsFunc(matching, func(r policytypes.RuleRef) bool {
+		return r.Kind == policytypes.KindLocalNode || otherengine.IsNetworkPolicy(r.Resource)
+	})
 }
