@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
@@ -77,4 +78,43 @@ func TestPolicyCommandsReadAClusterWithoutWeir(t *testing.T) {
 	policySays(t, "diff relabelled"+admin, exitNo, "newly denied")
 	policySays(t, "lint"+guest, exitNo, "WL005", "networkpolicies")
 	policySays(t, "diff same"+guest, exitFailed, "--skip-kind NetworkPolicy")
+
+	t.Run("a second engine needs its own rules", func(t *testing.T) { judgesBothEngines(t, s, admin) })
+}
+
+// judgesBothEngines adds kube-router to the cluster, and files in which only a CiliumNetworkPolicy allows web into db.
+func judgesBothEngines(t *testing.T, s *apiserver.Server, cluster string) {
+	const ofCilium = `{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: db},
+  spec: {endpointSelector: {matchLabels: {app: db}}, ingress: [{fromEndpoints: [{matchLabels: {app: web}}]}]}}
+---
+`
+	inRepository(t, "copied/a.yaml", ofCilium, "moved/a.yaml", ofCilium+dbPolicy("ingress: []"))
+	web, db := shopPod(1, "Deployment/web", "app=web"), shopPod(2, "", "app=db")
+	for _, pod := range []*gen.EventPeer{&web, &db} {
+		pod.Labels[0] = "k8s:io.kubernetes.pod.namespace=default"
+	}
+	record := " --replay " + savedRecord(t, recordOf(verdictsOf(web, db, 80)))
+
+	policySays(t, "lint copied"+cluster, exitNo, "WL302", "remove the rule, unless your CNI plugin enforces NetworkPolicies")
+	policySays(t, "explain -f moved web-1-a db 80"+cluster, exitOK)
+	policySays(t, "diff moved"+cluster, exitOK)
+	policySays(t, "unused moved"+record+cluster, exitOK)
+	alone := policySays(t, "table moved --port 80"+cluster, exitOK)
+
+	s.Apply(`{apiVersion: apps/v1, kind: DaemonSet, metadata: {name: kube-router, namespace: kube-system}, spec: {selector: {matchLabels: {a: b}},
+  template: {metadata: {labels: {a: b}}, spec: {hostNetwork: true, containers: [{name: a, image: a}]}}}}`)
+	_, err := s.Kubectl("", "-n", "kube-system", "patch", "daemonset/kube-router", "--subresource=status", "-p", `{"status": {"desiredNumberScheduled": 1}}`)
+	require.NoError(t, err)
+
+	const verdict = "NetworkPolicy default/db (moved/a.yaml:4), which kube-router enforces"
+	policySays(t, "lint copied"+cluster, exitOK, "0 findings")
+	policySays(t, "lint moved"+cluster, exitNo, "WL301", verdict, "move it into a NetworkPolicy")
+	policySays(t, "explain -f moved web-1-a db 80"+cluster, exitNo, verdict)
+	policySays(t, "diff moved"+cluster, exitNo, "newly denied", verdict)
+	policySays(t, "diff moved"+record+cluster, exitNo, "allow becomes deny", verdict)
+	policySays(t, "unused moved"+record+cluster, exitNo, "are blocked by", verdict)
+
+	beside := policySays(t, "table moved --port 80"+cluster, exitOK, "kube-router")
+	require.Regexp(t, `default/web-1-a +\. `, alone)
+	require.Regexp(t, `default/web-1-a +I `, beside)
 }

@@ -87,6 +87,9 @@ func (a *app) policyTable() *cobra.Command {
 					markUncertain(&tables[i])
 				}
 				tables[i].Notes = append(slices.Clip(tables[i].Notes), gapNotes(f.Gaps, a.format != "table")...)
+				if engine := f.Sketch.Engine; engine != "" {
+					tables[i].Notes = append(tables[i].Notes, "a connection also needs the verdict of "+engine+", which ignores Cilium's kinds")
+				}
 			}
 			return a.show(tables, func() error { return tableFormats[a.format](a.out, tables) })
 		}})))
