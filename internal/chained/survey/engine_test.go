@@ -1,0 +1,48 @@
+package survey
+
+import (
+	"maps"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/internal/otherengine"
+)
+
+func TestTheSecondEngineIsFoundAsTheCheckFindsIt(t *testing.T) {
+	const weir = "{spec: {template: {metadata: {labels: {app.kubernetes.io/name: weir}}}}, status: {desiredNumberScheduled: 1}},"
+	router := daemonSet("kube-router", "", "")
+	calicoNode := daemonSet("calico-node", "", "")
+
+	for _, c := range []struct {
+		name    string
+		objects objects
+		want    otherengine.Engine
+	}{
+		{"a plugin that is not known", nil, otherengine.Engine{}},
+		{"flannel", objects{"daemonsets": daemonSet("kube-flannel", "", "")}, otherengine.Engine{IsAbsent: true}},
+		{"Cilium, which reads Weir's kinds", objects{"daemonsets": daemonSet("cilium-agent", "", "")}, otherengine.Engine{IsAbsent: true}},
+		{"k3s", k3sWith(""), otherengine.Engine{Name: "the policy controller of k3s"}},
+		{"k3s without its controller", k3sWith(`,"--disable-network-policy"`), otherengine.Engine{IsAbsent: true}},
+		{"Calico", objects{"daemonsets": calicoNode}, otherengine.Engine{Name: "Calico"}},
+		{"Calico with its own kinds", objects{"daemonsets": calicoNode, "globalnetworkpolicies": "{}"}, otherengine.Engine{Name: "Calico", HasCalicoPolicies: true}},
+		{"a chained Weir", objects{"daemonsets": router + weir, "weir": "data: {weir.yaml: 'chained: true'}"}, otherengine.Engine{Name: "kube-router"}},
+		{"Weir's settings are hidden", objects{"daemonsets": router + weir, "weir": forbidden}, otherengine.Engine{Name: "kube-router"}},
+		{"Weir is the plugin", objects{"daemonsets": router + weir, "weir": "data: {weir.yaml: 'routing: vxlan'}"}, otherengine.Engine{IsAbsent: true}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			all := objects{"version": "gitVersion: v1.34.0", "nodes": forbidden}
+			maps.Copy(all, c.objects)
+
+			found, err := FindEngine(t.Context(), all)
+			require.NoError(t, err)
+			require.Equal(t, c.want, found)
+		})
+	}
+}
+
+func TestAnEngineIsNotAbsentBecauseItCannotBeSeen(t *testing.T) {
+	found, err := FindEngine(t.Context(), objects{"daemonsets": forbidden})
+	require.ErrorContains(t, err, "cannot list DaemonSets")
+	require.Zero(t, found)
+}
