@@ -1,7 +1,7 @@
 // Package laptop tests weir on a machine that has only a kubeconfig.
 //
 // The API server, its RBAC, two agents and the relay are real. A stand-in for the kubelet runs the commands of an exec
-// beside the agents.
+// beside the agents. One test has chained agents, and a stand-in for a plugin that enforces NetworkPolicies itself.
 //
 // # Neighbours
 //

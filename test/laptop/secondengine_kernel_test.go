@@ -1,0 +1,235 @@
+package laptop
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/containernetworking/cni/libcni"
+	types100 "github.com/containernetworking/cni/pkg/types/100"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/test/box"
+	"github.com/weirnet/weir/test/kube/apiserver"
+	"github.com/weirnet/weir/test/kube/secondengine"
+)
+
+const (
+	debianPlugins = "/usr/lib/cni"
+
+	// engineName is that of the stand-in's DaemonSet, by which Weir recognises an engine.
+	engineName = "kube-router"
+)
+
+func TestTheReadmeHoldsBesideASecondEngine(t *testing.T) {
+	env := testutils.Kernel(t, append(apiserver.Needs("nft"), testutils.File(debianPlugins+"/bridge"))...)
+	secondengine.Play(t, newBridged(t, env), engineName)
+}
+
+// bridged is a cluster whose pods the plugin bridge connects, beside a stand-in for a policy engine. Its agents are chained.
+type bridged struct {
+	*enforced
+	t        *testing.T // of the whole scenario: the pods outlive the step that starts them
+	netnsDir string
+	pods     sync.Map // *lab.AttachedPod by name
+
+	mu    sync.Mutex
+	calls []secondengine.Call
+}
+
+func newBridged(t *testing.T, env *testutils.Env) *bridged {
+	s := &bridged{
+		enforced: &enforced{scene: &scene{netns: env.Path(), home: t.TempDir()}, nodes: lab.NodeSpecs(2)},
+		t:        t,
+		netnsDir: t.TempDir(),
+	}
+	s.server = apiserver.Start(t, apiserver.Options{Netns: s.netns})
+	s.Cluster = box.StartCluster(t, box.Options{
+		BPFRoot: env.BPFRoot,
+		Idle:    true,
+		Files:   map[string]string{"a.yaml": "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"}, // a lab starts from a folder
+		AgentFlags: []string{
+			"--chained", "--cni-merged-copy", "--chained-netns-dirs=" + s.netnsDir, "--ipv4-pool=", "--ipv6-pool=",
+			"--source-dir=", "--kubeconfig=" + s.server.Admin, "--identity-store=crd", "--deny-response=reject",
+		},
+	}, s.nodes)
+
+	for _, namespace := range []string{"network", secondengine.Namespace} {
+		s.create(t, "namespaces", "{metadata: {name: "+namespace+"}}")
+	}
+	s.connectLaptop(t)
+	for i := range s.Boxes {
+		s.setUpNode(t, i)
+	}
+	s.startEngine(t)
+	return s
+}
+
+// setUpNode gives a node its object, its way to the API server, and the network of the other plugin.
+func (s *bridged) setUpNode(t *testing.T, i int) {
+	b := s.Boxes[i]
+	own, other := s.nodes[i], s.nodes[1-i]
+
+	s.create(t, "nodes", fmt.Sprintf("{metadata: {name: %s}, spec: {podCIDRs: [%s]}, status: {addresses: [{type: InternalIP, address: %s}]}}",
+		own.Name, own.Pools[0], own.Uplink[0]))
+	box.Sh(t, lab.Netns(s.netns), "ip address add %s dev lo", own.Uplink[0]) // where the server looks for the kubelet
+	s.forwardToServer(t, b.Node())
+
+	// A chained agent refuses the lab's choice of routing.
+	b.Record.AgentArgs = slices.DeleteFunc(b.Record.AgentArgs, func(flag string) bool { return strings.HasPrefix(flag, "--routing=") })
+
+	box.Sh(t, b.Node(), "echo 1 >/proc/sys/net/ipv4/ip_forward; ip route add %s via %s", other.Pools[0], other.Uplink[0])
+	network := fmt.Sprintf(`{"cniVersion": "1.0.0", "name": "other", "plugins": [{"type": "bridge", "isDefaultGateway": true, "hairpinMode": true,
+		"ipam": {"type": "host-local", "subnet": %q, "dataDir": %q}}]}`, own.Pools[0], t.TempDir())
+	require.NoError(t, os.MkdirAll(filepath.Join(b.Dir(), "cni"), 0o700))
+	require.NoError(t, os.WriteFile(filepath.Join(b.Dir(), "cni", "10-other.conflist"), []byte(network), 0o600))
+}
+
+func (s *bridged) startEngine(t *testing.T) {
+	s.server.Apply(fmt.Sprintf(`---
+{apiVersion: apps/v1, kind: DaemonSet, metadata: {name: %s, namespace: kube-system}, spec: {selector: {matchLabels: {k8s-app: %[1]s}},
+  template: {metadata: {labels: {k8s-app: %[1]s}}, spec: {hostNetwork: true, containers: [{name: main, image: engine}]}}}}`, engineName))
+	code, text := s.server.Do("PATCH", "/apis/apps/v1/namespaces/kube-system/daemonsets/"+engineName+"/status",
+		"status: {desiredNumberScheduled: 2, currentNumberScheduled: 2, numberReady: 2}")
+	require.Equal(t, http.StatusOK, code, text)
+
+	e := &engine{t: t, server: s.server, nodes: []lab.Netns{s.Boxes[0].Node(), s.Boxes[1].Node()}}
+	s.repeat(e.sync)
+}
+
+// repeat does something five times a second until the scenario ends.
+func (s *bridged) repeat(do func()) {
+	var loop sync.WaitGroup
+	loop.Go(func() {
+		for s.t.Context().Err() == nil {
+			do()
+			time.Sleep(200 * time.Millisecond)
+		}
+	})
+	s.t.Cleanup(loop.Wait)
+}
+
+func (s *bridged) Command(ctx context.Context, script string) *exec.Cmd {
+	return s.command(ctx, script)
+}
+
+func (s *bridged) Install(t *testing.T) {
+	s.run(t, 0, fmt.Sprintf(`cat %s/*.yaml | sed 's/^apiVersion/---\n&/' | kubectl create -f -`, box.Tree(t, "operator/crds")))
+	s.restartAgents(t)
+}
+
+func (s *bridged) Enforce(t *testing.T) { s.restartAgents(t, "--chained-mode=enforce") }
+
+func (s *bridged) restartAgents(t *testing.T, flags ...string) {
+	for _, b := range s.Boxes {
+		s.restartAgent(t, b, flags...)
+	}
+	s.settle()
+}
+
+// Deploy does the work of the controllers and the kubelet.
+func (s *bridged) Deploy(t *testing.T, workloads ...secondengine.Workload) {
+	for _, w := range workloads {
+		node := w.Node - 1
+		pod := &lab.AttachedPod{Pod: lab.Pod{Namespace: secondengine.Namespace, Name: w.Name}}
+		pod.UID = s.schedule(t, s.nodes[node].Name, pod.Namespace, pod.Name)
+		s.connect(t, s.Boxes[node], pod)
+
+		serve(s.t, pod.Netns, fmt.Sprint(":", secondengine.Port), func(c net.Conn) { _, _ = io.Copy(c, c) })
+		s.reportRunning(t, pod.Namespace, pod.Name, pod.Addresses[0])
+		s.pods.Store(w.Name, pod)
+		for _, server := range w.Servers {
+			s.startCalls(w.Name, server)
+		}
+	}
+}
+
+// connect gives a pod a network namespace and the node's first network, as a runtime does.
+func (s *bridged) connect(t *testing.T, b *box.Box, pod *lab.AttachedPod) {
+	var err error
+	pod.Netns, err = lab.NewNetns(filepath.Join(s.netnsDir, pod.Name))
+	require.NoError(t, err)
+	s.t.Cleanup(func() { require.NoError(s.t, pod.Netns.Remove()) })
+
+	files, err := filepath.Glob(filepath.Join(b.Dir(), "cni", "*.conflist"))
+	require.NoError(t, err)
+	network, err := libcni.ConfListFromFile(files[0])
+	require.NoError(t, err)
+
+	cni := libcni.NewCNIConfigWithCacheDir([]string{debianPlugins, filepath.Dir(b.Record.Plugin)}, t.TempDir(), nil)
+	runtime := &libcni.RuntimeConf{
+		ContainerID: pod.UID,
+		NetNS:       string(pod.Netns),
+		IfName:      "eth0",
+		Args:        [][2]string{{"IgnoreUnknown", "1"}, {"K8S_POD_NAMESPACE", pod.Namespace}, {"K8S_POD_NAME", pod.Name}, {"K8S_POD_UID", pod.UID}},
+	}
+
+	var result *types100.Result
+	require.NoError(t, b.Node().Do(func() error {
+		added, err := cni.AddNetworkList(t.Context(), network, runtime)
+		if err == nil {
+			result, err = types100.NewResultFromResult(added)
+		}
+		return err
+	}))
+	pod.Addresses = []netip.Addr{netip.MustParseAddr(result.IPs[0].Address.IP.String())}
+}
+
+func (s *bridged) pod(name string) *lab.AttachedPod {
+	pod, _ := s.pods.Load(name)
+	return pod.(*lab.AttachedPod)
+}
+
+// call makes one connection, and waits for an echo.
+func (s *bridged) call(client, server string) error {
+	ctx, cancel := context.WithTimeout(s.t.Context(), 3*time.Second)
+	defer cancel()
+
+	c, err := s.pod(client).Netns.Dial(ctx, "tcp", netip.AddrPortFrom(s.pod(server).Addresses[0], secondengine.Port).String())
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }()
+	return echoes(c)
+}
+
+// startCalls begins each call without waiting for the one before, which may be dropped.
+func (s *bridged) startCalls(client, server string) {
+	var open sync.WaitGroup
+	s.t.Cleanup(open.Wait)
+	s.repeat(func() { open.Go(func() { s.record(client, server) }) })
+}
+
+func (s *bridged) record(client, server string) {
+	call := secondengine.Call{Begin: time.Now(), Client: client, Server: server}
+	if err := s.call(client, server); err != nil {
+		call.Problem = err.Error()
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.calls = append(s.calls, call)
+}
+
+func (s *bridged) Calls(*testing.T) []secondengine.Call {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.calls)
+}
+
+func (s *bridged) Reaches(_ *testing.T, client, server string) bool {
+	return s.call(client, server) == nil
+}
