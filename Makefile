@@ -294,8 +294,9 @@ kube: kube-node # install Kubernetes, and build containerd, the upstream Network
 test-kube: kube image # install Weir on a real kubelet and run the upstream specs; FOCUS=REGEXP chooses some (root)
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -parallel 2 -timeout 4h -run "$(CLUSTER)" -skip "^(TestDay|TestChained|TestConformance|TestEncryption|TestEdge|TestEgress|TestMesh|TestMultiCluster|TestPublish|TestUI)" ./test/kube
 
-test-chained: kube image # add Weir to flannel under load and remove it; run the upstream specs in chained mode (root)
+test-chained: kube image # add Weir to flannel under load and remove it; run the upstream specs in chained mode, and the README beside kube-router (root)
 	@test/kube/programs.sh flannel
+	@test/kube/programs.sh kuberouter
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -parallel 1 -timeout 4h -run "^TestChained$(CLUSTER)" ./test/kube
 
 test-encryption: kube image # switch encryption on and off under load on two kubelets, then a short day with it (root)

@@ -42,11 +42,12 @@
 //
 // "make test-chained" adds Weir to two nodes that another plugin connects. CLUSTER chooses among its tests:
 //
-//	Day             follows docs/chained.md on flannel, under the load of the day
-//	SpecsOnFlannel  the NetworkPolicy specs, with the drop-in
-//	SpecsOnRouted   the same on routed veths with source rules, with the merged copy
-//	Failures        undoes failed installs and upgrades, with the folders of k3s
-//	FirstWay        follows the README from traffic to enforced policies
+//	Day               follows docs/chained.md on flannel, under the load of the day
+//	SpecsOnFlannel    the NetworkPolicy specs, with the drop-in
+//	SpecsOnRouted     the same on routed veths with source rules, with the merged copy
+//	Failures          undoes failed installs and upgrades, with the folders of k3s
+//	FirstWay          follows the README from traffic to enforced policies
+//	BesideKubeRouter  the README and four repairs, while kube-router enforces NetworkPolicies too; secondengine/ has the steps
 //
 // "make test-ui" follows docs/ui.md, with nginx as the login proxy and Chromium as the browser. CLUSTER is WhileWeirOnlyAudits,
 // on flannel, or WithTwoFamilies, where Weir is the network.

@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# programs.sh [node|specs|services|conformance|mcs|metallb|flannel|neighbours|edge|bench] installs the programs of the Kubernetes tests into a cache outside the tree and links them in its
+# programs.sh [node|specs|services|conformance|mcs|metallb|flannel|kuberouter|neighbours|edge|bench] installs the programs of the Kubernetes tests into a cache outside the tree and links them in its
 # folder bin: Kubernetes, etcd, Helm and promtool; with "node" also containerd and the workloads of "make day";
 # with "specs" the upstream NetworkPolicy specs; with "services" the specs of Services; with "conformance" the suite of network-policy-api.
 # With "mcs" it builds the suite of the Multi-Cluster Services API, and installs the programs of its pods.
 # With "neighbours" it builds the AWS VPC CNI plugin and kube-network-policies. With "edge" it installs FRR and Traefik. With "bench" it builds a current etcd.
 # It also installs BIRD and Debian's containerd, and with "metallb" the controller and the speaker of MetalLB. With "flannel" it builds flannel.
+# With "kuberouter" it builds kube-router, by the newer Go that its module names, and installs ipset.
 # Kubernetes, etcd and Helm come from conda-forge if micromamba is there, and otherwise from Go modules and Debian.
 # WEIR_KUBE_CACHE moves the cache. Delete the cache to remove everything.
 set -euo pipefail
@@ -159,6 +160,13 @@ flannel() {
 	GOBIN=$1/bin "$("$go" env GOROOT)/bin/go" install -ldflags "-s -w" github.com/containernetworking/plugins/plugins/meta/flannel@v0.9.1
 }
 
+# It compiles without optimisation, because most of it is libraries that the tests never run.
+kuberouter() {
+	echo "building kube-router; the first time takes some minutes"
+	GOTOOLCHAIN=go$(sed -n 's/^go //p' kuberouter/go.mod) GOFLAGS='' CGO_ENABLED=0 \
+		"$go" build -C kuberouter -buildvcs=false -gcflags 'all=-N -l -dwarf=false' -ldflags "-s -w" -o "$1/bin/" tool 2>&1 | sed '/^go: downloading /d' >&2
+}
+
 neighbours() {
 	echo "building the AWS VPC CNI plugin and kube-network-policies; the first time takes some minutes"
 	"$go" build -C awscni -buildvcs=false -ldflags "-s -w" -o "$1/bin/aws-cni" tool
@@ -219,6 +227,10 @@ fi
 [ "${1:-}" != specs ] || cached upstream "$("$go" version; cat upstream/go.{mod,sum} upstream/*.go)"
 [ "${1:-}" != bench ] || cached current_etcd "$("$go" version; cat etcd/go.sum)"
 [ "${1:-}" != flannel ] || cached flannel "$("$go" version; cat flannel/go.sum)"
+if [ "${1:-}" = kuberouter ]; then
+	cached kuberouter "$(cat kuberouter/go.{mod,sum})"
+	../../install/debs.sh ipset
+fi
 [ "${1:-}" != neighbours ] || cached neighbours "$("$go" version; cat {awscni,netpol}/go.sum awscni/ipamd/*.go)"
 [ "${1:-}" != services ] || cached services "$("$go" version; cat upstream/go.{mod,sum} upstream/services/{,*/}*.go)"
 [ "${1:-}" != conformance ] || cached conformance "$("$go" version; cat upstream/go.{mod,sum} upstream/conformance/{,*/}*.go)"
