@@ -326,6 +326,18 @@ func TestADifferenceBesideAnEngineIsThatOfBothVerdicts(t *testing.T) {
 		return cluster
 	}
 
+	t.Run("a rule for everybody changes only its kind", func(t *testing.T) {
+		const plain = "{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: a, namespace: shop}, spec: {podSelector: {}, ingress: [%s]}}"
+		const ofCilium = "{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: a, namespace: shop}, " +
+			"spec: {endpointSelector: {}, ingress: [{toPorts: [{ports: [{port: '80', protocol: TCP}]}]}]}}"
+		before := policiesOfFiles(t, map[string]string{"a": fmt.Sprintf(plain, "{ports: [{port: 80}]}")})
+		after := policiesOfFiles(t, map[string]string{"a": fmt.Sprintf(plain, ""), "b": ofCilium})
+
+		difference, err := simulate.Diff(clusterWith(t, before), clusterWith(t, after), simulate.Query{})
+		require.NoError(t, err)
+		require.True(t, slices.ContainsFunc(difference.Changes, func(c simulate.Change) bool { return slices.Contains(c.From, pods[0].Pod) }))
+	})
+
 	rapid.Check(t, func(rt *rapid.T) {
 		files := map[string]string{}
 		for i := range rapid.IntRange(1, 4).Draw(rt, "policies") {
