@@ -228,6 +228,7 @@ func TestCalicosRulesClearNoOpeningIfAnotherEngineRuns(t *testing.T) {
 		{agent("flannel") + release("tigera-operator"), ""},
 		{agent("flannel"), "flannel (the pod default/flannel)"},
 		{agent("weir"), "Weir (the pod default/weir)"},
+		{agent("weir") + agent("calico-node") + "{apiVersion: v1, kind: ConfigMap, metadata: {name: weir}, data: {weir.yaml: 'chained: true'}}\n---\n", ""},
 		{release("cilium"), "Cilium (the chart cilium)"},
 		{webPolicy("egress: [{toEntities: [cluster]}]"), "Weir or Cilium (CiliumNetworkPolicy default/web)"},
 	} {

@@ -134,7 +134,7 @@ func (s *Snapshot) addCalico(j joined, o Options) []source.Problem {
 	}
 
 	r.warnOfUnjudged()
-	r.known.OtherEngine = s.otherEngine(o.charts)
+	r.known.OtherEngine = s.otherEngine(o.charts, agentSettingsIn(j))
 	if r.known.OtherEngine != "" && len(s.Policies) > judged {
 		r.warn(all[0].Resource, "Calico's policies are judged as Calico would enforce them, but the input has "+r.known.OtherEngine+", which ignores them")
 	}

@@ -80,8 +80,12 @@ func (s *Snapshot) runsWeir(charts []func() []string) bool {
 }
 
 // otherEngine names an object which shows that the cluster runs something else than Calico; "" if there is none.
-func (s *Snapshot) otherEngine(charts []func() []string) string {
+// A chained Weir leaves the network to another plugin, which may be Calico.
+func (s *Snapshot) otherEngine(charts []func() []string, settings agentSettings) string {
 	seen := s.pluginSightings(charts)
+	if settings.Chained == "true" {
+		seen = slices.DeleteFunc(seen, func(one sighting) bool { return one.name == weirPlugin })
+	}
 	hasCalico := slices.ContainsFunc(seen, func(one sighting) bool { return one.name == calicoPlugin })
 	for _, one := range seen {
 		if one.name != calicoPlugin && (!one.routesOnly || !hasCalico) {

@@ -26,6 +26,7 @@ func (s *Snapshot) setup(j joined, workloads []*template, charts []func() []stri
 type agentSettings struct {
 	AllowServiceAddresses string `yaml:"allow-service-addresses"`
 	KubeProxyReplacement  string `yaml:"kube-proxy-replacement"`
+	Chained               string `yaml:"chained"`
 }
 
 // agentSettingsIn reads the ConfigMap of Weir's chart. That of a file comes before that of a cluster.
