@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/weirnet/weir/api/v1/gen"
@@ -179,6 +180,9 @@ func (e *end) same(o *end) bool {
 func (e *end) name() string {
 	if e.Labels.HasWorld() && len(e.Names) == 0 {
 		return e.addr.String()
+	}
+	if i := slices.IndexFunc(history.NodeEntities, e.Labels.HasReserved); i >= 0 && e.Identity == identity.InvalidIdentity && e.Pod == "" {
+		return history.NodeEntities[i] // a row has no numbers
 	}
 	return e.Group()
 }
