@@ -1,9 +1,12 @@
 package cmd
 
 import (
+	"context"
 	"fmt"
 	"os"
+	"os/signal"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -95,7 +98,18 @@ func (a *app) runLearn(c *cobra.Command, workload string, f *learnFlags) error {
 		s.say("this is a dry run, so nothing was opened")
 		return nil
 	}
-	return s.run(c.Context(), deadline)
+
+	ctx, stop := endAtHangup(c.Context())
+	defer stop()
+	return s.run(ctx, deadline)
+}
+
+// endAtHangup returns a context that ends when the terminal closes, unless the command runs under nohup.
+func endAtHangup(ctx context.Context) (context.Context, context.CancelFunc) {
+	if signal.Ignored(syscall.SIGHUP) {
+		return context.WithCancel(ctx)
+	}
+	return signal.NotifyContext(ctx, syscall.SIGHUP)
 }
 
 func (a *app) prepareLearning(c *cobra.Command, workload string, f *learnFlags) (*learnSession, error) {
