@@ -24,7 +24,7 @@ func (a *app) flowsDenied() *cobra.Command {
 		Use:   "denied",
 		Short: "list the denied connections that still lack a rule",
 		Args:  exactArgs(0),
-		Long: "Lists the connections that were denied in the last hour, each client with the command that allows its calls. A denial\n" +
+		Long: "Lists the connections that were denied in the last hour, each client with the command that allows just these. A denial\n" +
 			"leaves the list once a rule allows it, a deny rule matches it, or one of its workloads is gone.\n" +
 			"Exit codes: 0 the list is empty; 1 it is not; 2 the denials of a node are missing.\n" +
 			"See https://weirnet.github.io/weir/denials/#see-what-is-denied",
@@ -66,12 +66,13 @@ func (a *app) runFlowsDenied(ctx context.Context, q *historyQuery) error {
 func denialLines(open recording.OpenDenials) (lines []string) {
 	byCommand := map[string][]recording.OpenDenial{}
 	for _, d := range open.Denials {
-		byCommand[d.Command] = append(byCommand[d.Command], d)
+		byCommand[d.Group()] = append(byCommand[d.Group()], d)
 	}
 
 	for _, command := range slices.Sorted(maps.Keys(byCommand)) {
 		group := byCommand[command]
-		for _, d := range group[:min(len(group), denialsPerClient)] {
+		shown := group[:min(len(group), denialsPerClient)]
+		for _, d := range shown {
 			line := fmt.Sprintf("%s -> %s %s, at %s, %s ago",
 				d.From, d.To, strings.TrimSpace(d.Port+" "+d.Request), strings.Join(d.At, " and "), age(open.Coverage.Until.Sub(d.Last)))
 			if d.Engine != "" {
@@ -83,10 +84,10 @@ func denialLines(open recording.OpenDenials) (lines []string) {
 			lines = append(lines, line)
 		}
 
-		if len(group) > denialsPerClient {
-			lines = append(lines, fmt.Sprintf("  and %d more; -o json lists all", len(group)-denialsPerClient))
+		lines = append(lines, "  to allow: "+cmp.Or(recording.CommandFor(shown), "add a rule to the host policy"))
+		if len(group) > len(shown) {
+			lines = append(lines, fmt.Sprintf("  and %d more, which that command leaves denied; -o json lists all", len(group)-len(shown)))
 		}
-		lines = append(lines, "  to allow: "+cmp.Or(command, "add a rule to the host policy"))
 	}
 	return lines
 }

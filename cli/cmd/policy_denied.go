@@ -33,7 +33,7 @@ func (f *deniedFlags) add(c *cobra.Command) {
 	fl := c.Flags()
 	fl.BoolVar(&f.chosen, "denied", false, "suggest only the rules that allow the denied calls of one workload, by default those of the last hour")
 	fl.BoolVar(&f.configured, "configured", false, "with --live: suggest only the rules for the Services of its own namespace that the configuration of one workload names")
-	fl.StringSliceVar(&f.to, "to", nil, "with --configured: also allow its configured calls to this `DESTINATION`: a Service as NAMESPACE/NAME, or an outside host")
+	fl.StringSliceVar(&f.to, "to", nil, "with --denied: allow only its calls to this `DESTINATION`, or DESTINATION:PORT; with --configured: also allow those to this Service or host")
 	fl.StringVar(&f.workload, "for", "", "with --denied or --configured: the `WORKLOAD` that makes the calls, as [NAMESPACE/][KIND/]NAME")
 	fl.StringSliceVar(&f.callers, "from", nil, "with --denied: also allow the calls of this `CLIENT` to it: a workload, an address, world, remote-node or kube-apiserver")
 	fl.StringVar(&f.into, "into", "", "with --denied or --configured: add the rules to the policies in this `DIR` or file, instead of printing new policies")
@@ -58,10 +58,8 @@ func (f *deniedFlags) check(c *cobra.Command, isLive bool) error {
 		return usageError{"--configured takes its calls from the cluster's objects; leave out --denied and --from"}
 	case f.configured && (!isLive || f.workload == ""):
 		return usageError{"--configured needs a cluster and a workload, as in --live --for shop/deploy/reviews"}
-	case f.to != nil && !f.configured:
-		return usageError{"--to needs --configured"}
 	case !f.chosen && !f.configured:
-		return usageError{"--for, --from and --into need --denied or --configured"}
+		return usageError{"--for, --from, --to and --into need --denied or --configured"}
 	case f.workload == "":
 		return usageError{"a denial may be an attack, so --denied needs the workload whose calls you want, as in --for shop/deploy/reviews"}
 	case f.into == "" && c.Flags().Changed("into"):
@@ -100,7 +98,7 @@ func (a *app) runDenied(c *cobra.Command, args []string, fromAgents bool, q *his
 	}
 
 	o.Namespace = q.Namespace
-	request := denials.Request{Options: o, For: f.workload, From: f.callers, Since: q.Since}
+	request := denials.Request{Options: o, For: f.workload, From: f.callers, To: f.to, Since: q.Since}
 	if fromAgents && len(args) == 0 {
 		err = a.askForDenials(c.Context(), q, f, &request, files)
 	} else {

@@ -1,13 +1,8 @@
 package history
 
 import (
-	"regexp"
 	"slices"
-	"strings"
 	"time"
-
-	"github.com/weirnet/weir/internal/mesh/podname"
-	"github.com/weirnet/weir/pkg/spell"
 )
 
 // DenialLifetime is how long a denial stays open after its last attempt.
@@ -40,29 +35,4 @@ func (r *Row) StillDenied() bool {
 		return false
 	}
 	return r.Review == "" || r.Review == ReviewOpen
-}
-
-// AllowCommand returns the command that writes the rules for a denied row, or "" if no end is a pod of this cluster.
-// source is the flag that makes it read the same history, such as --live.
-func (r *Row) AllowCommand(source string) string {
-	command := "weir policy suggest " + source + " --denied --for "
-	switch {
-	case r.From.Namespace() != "" && podname.Peer(r.Example.FromPod) == "":
-		return command + shellWord(r.Client().String())
-	case r.To.Namespace() == "":
-		return ""
-	case r.From.Prefix.IsSingleIP():
-		return command + shellWord(r.Server().String()) + " --from " + r.From.Prefix.Addr().String()
-	}
-	return command + shellWord(r.Server().String()) + " --from " + shellWord(r.Caller())
-}
-
-var plainWord = regexp.MustCompile(`^[\w./@-]+$`)
-
-// shellWord quotes a name if necessary. The author of a pod can give its owner any name, and an administrator copies the command.
-func shellWord(text string) string {
-	if plainWord.MatchString(text) {
-		return text
-	}
-	return "'" + strings.ReplaceAll(spell.Printable(text), "'", `'\''`) + "'"
 }

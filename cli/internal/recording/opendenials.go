@@ -24,6 +24,19 @@ type OpenDenial struct {
 	Unreviewed bool `json:"unreviewed,omitempty"`
 
 	newest *history.Row
+	source string // the flags by which a command reads the same history
+}
+
+// Group is equal for the denials that one command can allow.
+func (d OpenDenial) Group() string { return d.newest.AllowCommand(d.source) }
+
+// CommandFor returns the command that allows some denials of one Group, and no other; empty: there is none.
+func CommandFor(group []OpenDenial) string {
+	var calls []string
+	for _, d := range group {
+		calls = append(calls, d.newest.CallName())
+	}
+	return group[0].newest.AllowCommand(group[0].source, calls...)
 }
 
 // OpenDenials are those of some agents since a time.
@@ -118,7 +131,8 @@ func openDenialOf(rows []*history.Row, source string) OpenDenial {
 		Port:       newest.Ports(),
 		Request:    newest.RequestText(),
 		Last:       newest.Last,
-		Command:    newest.AllowCommand(source),
+		Command:    newest.AllowCommand(source, newest.CallName()),
+		source:     source,
 		Unreviewed: !slices.ContainsFunc(rows, func(r *history.Row) bool { return r.Review != "" }),
 		newest:     newest,
 	}

@@ -5,7 +5,8 @@
 // # Rules
 //
 //   - The tenant of a namespace reads its Events. So they name no pod, Service, policy or node of another namespace,
-//     and no path, which may hold a secret.
+//     and no path, which may hold a secret. The command has an opaque key for such a call.
+//   - The command of an Event allows only the calls that the Event tells.
 //   - A workload gets three Events from a node in half an hour. Jobs and pods without an owner also share a limit for
 //     their namespace, because each of them is a workload of its own.
 //

@@ -68,7 +68,7 @@ func (w *Writer) Report(ctx context.Context, open []opendenials.Denial) {
 		news := w.newAmong(denials)
 		if len(news) > 0 && requests < perReport && ctx.Err() == nil {
 			requests++
-			w.write(ctx, news)
+			w.write(ctx, forOneMessage(news))
 		}
 	}
 }

@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"log/slog"
 	"path"
+	"regexp"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/weirnet/weir/internal/history"
@@ -109,8 +112,29 @@ func TestAMessageNamesNothingOfAnotherNamespaceAndNoPath(t *testing.T) {
 	d.Request = history.Request{Protocol: "HTTP", Method: "POST", Path: "/hooks/secret"}
 
 	assert.Equal(t, "Network policy denies calls to another namespace on 80/TCP (POST). To allow them, review and apply the output of: "+
-		"weir policy suggest --live --denied --for shop/deployment/web", message([]opendenials.Denial{d}))
+		"weir policy suggest --live --denied --for shop/deployment/web --to "+d.CallKey(), message([]opendenials.Denial{d}))
+	assert.Regexp(t, `^call-[0-9a-f]{12}$`, d.CallKey())
 	assert.Contains(t, message([]opendenials.Denial{denial("bank", "Deployment/web", 80)}), "calls to bank/ledger on 80/TCP")
+}
+
+func TestTheCommandOfAnEventHasOnlyTheCallsThatItTells(t *testing.T) {
+	var open []opendenials.Denial
+	for port := 81; port <= 87; port++ {
+		open = append(open, denial("bank", "Deployment/web", port))
+	}
+
+	s := new(server)
+	s.reportFor(t, time.Minute, func(int) []opendenials.Denial { return open })
+
+	require.Len(t, s.events, 2, "the calls that do not fit wait for the next Event")
+	ports := regexp.MustCompile(`\d+/TCP`)
+	var all []string
+	for _, e := range s.events {
+		told, command, _ := strings.Cut(e.Message, "weir policy")
+		assert.Equal(t, ports.FindAllString(told, -1), ports.FindAllString(command, -1), e.Message)
+		all = append(all, ports.FindAllString(command, -1)...)
+	}
+	assert.Len(t, all, len(open))
 }
 
 func TestTheNameOfAnOwnerStaysOneWordOfTheCommand(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"net/netip"
 	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/weirnet/weir/api/v1/gen"
@@ -15,9 +14,6 @@ import (
 	"github.com/weirnet/weir/pkg/why"
 	"github.com/weirnet/weir/pkg/workload"
 )
-
-// maxSearchedLabels is the usual ndots of a pod. A resolver tries a longer name as it is before it adds a suffix.
-const maxSearchedLabels = 5
 
 // Judge judges rows by the present state of the agent.
 type Judge struct {
@@ -44,33 +40,15 @@ func (j Judge) Judge(row *history.Row, isCurrent bool) Verdict {
 	event := row.Event()
 	event.Source.Labels, event.Destination.Labels = client.labels, server.labels
 	review := j.review(row, event, isCurrent)
-	if review == history.ReviewOpen && j.extendsAllowedName(row, event) {
+	searched := row.SearchedNames(j.hasNamespace)
+	isAllowed := func(name string) bool {
+		event.L7.Query = name
+		return j.review(row, event, false) == history.ReviewAllowed
+	}
+	if review == history.ReviewOpen && slices.ContainsFunc(searched, isAllowed) {
 		review = history.ReviewAllowed
 	}
-	return Verdict{Review: review, Pod: client.pod}
-}
-
-// extendsAllowedName reports whether a denied query is an allowed name with a suffix, as a resolver makes it from
-// its search list. The proxy answers it by NXDOMAIN, so the client goes on to the allowed name.
-func (j Judge) extendsAllowedName(row *history.Row, event gen.Event) bool {
-	if row.Request.Protocol != "DNS" || row.Widened() {
-		return false
-	}
-
-	// The client needs the full name of a Service, even if a rule allows its short form.
-	parts := strings.Split(event.L7.Query, ".")
-	if len(parts) > 2 && parts[2] == "svc" && j.hasNamespace(parts[1]) {
-		return false
-	}
-
-	// A suffix of one label is more likely a country's, as in example.com.au, than a search domain.
-	for n := 2; n <= min(len(parts)-2, maxSearchedLabels); n++ {
-		event.L7.Query = strings.Join(parts[:n], ".")
-		if j.review(row, event, false) == history.ReviewAllowed {
-			return true
-		}
-	}
-	return false
+	return Verdict{Review: review, Pod: client.pod, Searched: searched}
 }
 
 // mayRunAgain holds for a Job in a namespace that still exists. Its failed pods are often deleted at once, and its next run will fail too.

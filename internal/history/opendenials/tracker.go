@@ -33,6 +33,8 @@ type Recorder interface {
 type Verdict struct {
 	Review history.Review
 	Pod    *workload.Pod // the client, or a replica of it; nil: there is no such object
+	// Searched has the result of Row.SearchedNames.
+	Searched []string
 }
 
 // JudgeFunc judges a denied row. isCurrent says that its last attempt has met the present policies.
@@ -150,9 +152,24 @@ func (t *Tracker) review(since time.Time, budget time.Duration) (_ map[history.K
 		t.verdicts[row.Key] = datedVerdict{t.judge(row, t.isCurrent(row)), time.Now(), row.Last}
 	}
 
+	t.closeSearchedNames(denied)
+
 	recent := slices.DeleteFunc(denied, func(r *history.Row) bool { return begin.Sub(r.Last) > history.DenialLifetime })
 	t.open.Store(new(t.openAmong(recent)))
 	return t.verdicts, len(recent) > 0
+}
+
+// closeSearchedNames leaves one denial open for a name, and none for the queries that a resolver has made from it.
+func (t *Tracker) closeSearchedNames(denied []*history.Row) {
+	queries := history.Queries(denied)
+	for _, row := range denied {
+		v := t.verdicts[row.Key]
+		isDeniedToo := func(name string) bool { return queries[history.Query{Client: row.Client(), Name: name}] }
+		if v.Review == history.ReviewOpen && slices.ContainsFunc(v.Searched, isDeniedToo) {
+			v.Review = history.ReviewAllowed
+			t.verdicts[row.Key] = v
+		}
+	}
 }
 
 // loadDenied returns the denied rows between known ends, the newest first. It begins a new map with the verdicts that still count.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/offline/staged"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	wtypes "github.com/weirnet/weir/pkg/types"
 )
@@ -53,19 +54,10 @@ func newEvidence(rows []*history.Row, s simulate.Sketch) evidence {
 }
 
 func nodesOfWorkloads(s simulate.Sketch) map[history.Workload][]string {
-	owners := map[string]history.Workload{}
-	for _, w := range s.Workloads {
-		for _, pod := range w.Pods {
-			owners[pod] = history.NewWorkload(w.Namespace, w.Kind+"/"+w.Name, "")
-		}
-	}
-
+	owners := staged.Owners(s)
 	nodes := map[history.Workload][]string{}
 	for _, p := range s.Pods {
-		owner, isOwned := owners[p.Key()]
-		if !isOwned {
-			owner = history.NewWorkload(p.Namespace, "", p.Name)
-		}
+		owner := owners[p.Key()]
 		if p.Node != "" && !slices.Contains(nodes[owner], p.Node) {
 			nodes[owner] = append(nodes[owner], p.Node)
 		}

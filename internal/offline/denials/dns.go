@@ -80,6 +80,20 @@ func endsByName(e *history.End) (ends []*history.End) {
 	return ends
 }
 
+// withoutSearchedNames drops the queries that a resolver has made from its search list, if the client has asked for
+// the name itself or may do so.
+func (p *planner) withoutSearchedNames(all []denial) []denial {
+	queries := history.Queries(p.Record.Rows())
+	isNamespace := func(name string) bool { return !p.Cluster.LacksNamespace(name) }
+
+	return slices.DeleteFunc(slices.Clone(all), func(d denial) bool {
+		return slices.ContainsFunc(d.SearchedNames(isNamespace), func(name string) bool {
+			isAllowed := d.verdict.From.Policy != nil && d.verdict.From.Policy.Egress.AllowsLookup(name)
+			return isAllowed || queries[history.Query{Client: d.Client(), Name: name}]
+		})
+	})
+}
+
 // lookupRules returns the DNS rules without which toFQDNs would open no address for the client.
 func (p *planner) lookupRules(d denial) (all []Addition, err error) {
 	names := placement.Lookups(allowedLookups(d.verdict.From.Policy), d.To.Names...)

@@ -42,6 +42,7 @@ type Request struct {
 
 	For   string    // the workload whose calls are taken
 	From  []string  // its callers whose calls are taken too: workloads, addresses, world or an entity of nodes
+	To    []string  // for Plan: only the calls to these servers, or with these keys; empty: all
 	Since time.Time // zero: DefaultAge before the end of the record
 
 	Skip []string // calls that get no rule, as Allowed.String returns them
@@ -79,12 +80,13 @@ func (c Allowed) String() string {
 // planner has the state of one Request.
 type planner struct {
 	Request
-	plan     Plan
-	workload workload
-	callers  callers
-	all      []*traffic.Connection // of the record
-	pods     []knownPod
-	adder    *suggest.Adder
+	plan         Plan
+	workload     workload
+	callers      callers
+	destinations []destination
+	all          []*traffic.Connection // of the record
+	pods         []knownPod
+	adder        *suggest.Adder
 
 	configured map[history.Key]inventory.Call // nil unless these are the calls to allow
 	isLearning bool
@@ -94,9 +96,18 @@ type planner struct {
 // Plan finds the additions. It changes nothing.
 func (q Request) Plan() (Plan, error) {
 	q = q.withManualRuns()
-	p, err := q.newPlanner(q.recordedWorkloads())
+	known := q.recordedWorkloads()
+	p, err := q.newPlanner(known)
 	if err != nil {
 		return Plan{}, err
+	}
+
+	for _, text := range q.To {
+		d, err := p.findDestination(known, text)
+		if err != nil {
+			return Plan{}, fmt.Errorf("--to: %w", err)
+		}
+		p.destinations = append(p.destinations, d)
 	}
 
 	chosen, others, err := p.sortDenials()
@@ -195,12 +206,19 @@ func (p *planner) sortDenials() (chosen, others []denial, err error) {
 	}
 
 	own := traffic.JoinChosen(p.Record.Rows(), func(r *history.Row) bool { return isRecent(r) && isChosen(r) })
-	if chosen, err = judge(withBothDNSProtocols(byName(own)), p.Policies); err != nil {
+	selected, unselected := p.toDestinations(byName(own))
+	selected = withBothDNSProtocols(selected)
+	if chosen, err = judge(selected, p.Policies); err != nil {
 		return nil, nil, err
 	}
 
+	// The other protocol of a selected name server is among the chosen calls.
+	unselected = slices.DeleteFunc(unselected, func(c *traffic.Connection) bool {
+		return isDNS(c) && slices.ContainsFunc(selected, func(s *traffic.Connection) bool { return s.String() == c.String() })
+	})
+
 	foreign := traffic.JoinChosen(p.Record.Rows(), func(r *history.Row) bool { return isRecent(r) && !isChosen(r) })
-	others, err = judge(foreign, p.Policies)
+	others, err = judge(append(foreign, unselected...), p.Policies)
 	return chosen, slices.DeleteFunc(others, p.passes), err
 }
 
@@ -259,7 +277,7 @@ func (p *planner) allow(chosen []denial) error {
 	var tried []denial
 	var all []Addition
 	additionsOf := map[*traffic.Connection][]Addition{}
-	for _, d := range chosen {
+	for _, d := range p.withoutSearchedNames(chosen) {
 		additions, err := p.additionsFor(d)
 		switch {
 		case err != nil:
@@ -285,9 +303,12 @@ func (p *planner) allow(chosen []denial) error {
 		if problem := p.whyStillDenied(d); problem != nil {
 			p.plan.StillDenied++
 			p.warn("%s stays denied, also with a rule for it: %v", d, problem)
-		} else {
-			p.warnIfBlocked(d)
-			p.accept(d, additionsOf[d.Connection])
+			continue
+		}
+
+		p.warnIfBlocked(d)
+		if err := p.accept(d, additionsOf[d.Connection]); err != nil {
+			return err
 		}
 	}
 	return err
@@ -318,27 +339,25 @@ func (p *planner) warnIfBlocked(d denial) {
 	}
 }
 
-func (p *planner) accept(d denial, additions []Addition) {
+// accept enters a call and its rules into the plan.
+func (p *planner) accept(d denial, additions []Addition) error {
 	line := Allowed{Port: d.Ports(), Request: d.RequestText(), Last: d.Last, Place: p.configured[d.Key].Place}
 	line.From, line.To = d.Names()
 	if p.isLearning && !slices.ContainsFunc(additions, Addition.hasRequests) {
 		line.Request = "" // only the opening has sent it through the proxy
 	}
 	if slices.Contains(p.Skip, line.String()) {
-		return
+		return nil
 	}
 
 	for _, a := range additions {
 		line.At = append(line.At, a.Direction.String())
-		if a.IsClusterwide() {
-			p.note("the rules apply to all namespaces with the label %s", a.group)
-		}
 	}
-	line.At = sortedOnce(line.At)
-
-	p.plan.Allowed = append(p.plan.Allowed, line)
+	p.plan.list(line)
 	p.plan.Additions = append(p.plan.Additions, additions...)
 	p.plan.Warnings = append(p.plan.Warnings, p.adder.Warnings(d.Connection)...)
+	p.warnOfBorder(d)
+	p.noteIfOpen(d)
 
 	if d.To.Prefix.IsValid() && d.Port != dnsPort && p.configured == nil {
 		p.note("no DNS lookup was seen for %s, so its rule has the address; if it has a name, restart the client and suggest again", line.To)
@@ -351,6 +370,22 @@ func (p *planner) accept(d denial, additions []Addition) {
 	} else if !p.Complete && d.To.Namespace() != "" && !slices.Contains(line.At, types.Ingress.String()) && len(p.Policies.Policies) == 0 {
 		p.note("without the policies, only recorded denials are known, so %s may deny the connection next; give --live or --into", line.To)
 	}
+	return p.noteReach(d, additions)
+}
+
+// list adds a call to Allowed. It has one line for both address families, and for all releases of its workloads.
+func (p *Plan) list(call Allowed) {
+	i := slices.IndexFunc(p.Allowed, func(listed Allowed) bool { return listed.String() == call.String() })
+	if i < 0 {
+		i = len(p.Allowed)
+		p.Allowed = append(p.Allowed, call)
+	}
+
+	listed := &p.Allowed[i]
+	listed.At = sortedOnce(slices.Concat(listed.At, call.At))
+	if call.Last.After(listed.Last) {
+		listed.Last = call.Last
+	}
 }
 
 // reportOthers names the callers that were not asked for, and the denials that the additions allow besides.
@@ -358,14 +393,19 @@ func (p *planner) reportOthers(others []denial) error {
 	results, err := p.judgeWith(p.plan.Additions, others)
 
 	unnamed := map[string]bool{}
-	for _, d := range results {
-		if p.passes(d) {
+	var unselected []denial
+	for _, d := range p.withoutSearchedNames(results) {
+		switch {
+		case p.passes(d):
 			p.warn("the rules also allow %s, which was denied, because their selectors match its pods too", d)
-		} else if d.Server() == p.workload {
+		case d.Client() == p.workload || (d.Server() == p.workload && p.isNamedCaller(&d.Row)):
+			unselected = append(unselected, d)
+		case d.Server() == p.workload:
 			unnamed[d.Caller()] = true
 		}
 	}
 
+	p.noteUnselected(unselected)
 	if len(unnamed) > 0 {
 		p.warn("calls to %s stay denied, unless you name their client with --from: %s", p.workload, target.Some(slices.Sorted(maps.Keys(unnamed))))
 	}

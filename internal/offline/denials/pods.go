@@ -6,6 +6,7 @@ import (
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/mesh/podname"
 	"github.com/weirnet/weir/internal/offline/nsgroup"
+	"github.com/weirnet/weir/internal/offline/staged"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -15,6 +16,7 @@ import (
 type knownPod struct {
 	labels   labels.LabelArray
 	workload workload // zero: it was not recorded
+	owner    workload // also of a pod that was not recorded
 }
 
 func knownPods(rows []*history.Row, sketch simulate.Sketch) (pods []knownPod) {
@@ -26,7 +28,8 @@ func knownPods(rows []*history.Row, sketch simulate.Sketch) (pods []knownPod) {
 		seen[e] = true
 
 		if all, err := labels.ParseArray(e.Labels...); err == nil && e.Namespace() != "" {
-			pods = append(pods, knownPod{all, history.WorkloadOf(e, name)})
+			w := history.WorkloadOf(e, name)
+			pods = append(pods, knownPod{labels: all, workload: w, owner: w})
 		}
 	}
 	for _, r := range rows {
@@ -34,9 +37,10 @@ func knownPods(rows []*history.Row, sketch simulate.Sketch) (pods []knownPod) {
 		add(r.To, r.Example.ToPod)
 	}
 
+	owners := staged.Owners(sketch)
 	sketch.Filter = sketch.IdentityFilter()
 	for _, p := range sketch.Pods {
-		pods = append(pods, knownPod{labels: sketch.Pod(p).Labels})
+		pods = append(pods, knownPod{labels: sketch.Pod(p).Labels, owner: owners[p.Key()]})
 	}
 	return pods
 }

@@ -1,0 +1,72 @@
+package history
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/weirnet/weir/internal/mesh/podname"
+	"github.com/weirnet/weir/pkg/spell"
+)
+
+// KeyPrefix begins each CallKey.
+const KeyPrefix = "call-"
+
+// CallKey identifies a call among those of its client, and shows nothing of the server.
+// It covers all labels of the server, so that a guess of the name alone cannot be checked against it.
+func (r *Row) CallKey() string {
+	sum := sha256.Sum256(fmt.Append(nil, r.To.Labels, r.Server(), r.To.Names, r.To.Prefix, r.Ports(), " ", r.RequestText()))
+	return fmt.Sprintf("%s%x", KeyPrefix, sum[:6])
+}
+
+// Destination returns the server of a row as --to takes it.
+func (r *Row) Destination() string {
+	if w := r.Server(); w != (Workload{}) {
+		return w.String()
+	}
+	_, name := r.Names()
+	return name
+}
+
+// CallName returns the value of --to that selects only the call of a row: DESTINATION:PORT/PROTOCOL, or else its key.
+func (r *Row) CallName() string {
+	destination := r.Destination()
+	if r.Request.Protocol != "" || !r.Protocol.HasPorts() || r.Widened() || !plainWord.MatchString(destination) {
+		return r.CallKey()
+	}
+	return destination + ":" + r.Ports()
+}
+
+// AllowCommand returns the command that writes the rules for some denied calls of the row's client, and for no other.
+// It returns "" if no end is a pod of this cluster. source is the flag that makes it read the same history, such as --live.
+// calls are results of CallName or CallKey; without any, the command takes all calls of the client.
+func (r *Row) AllowCommand(source string, calls ...string) string {
+	command := "weir policy suggest " + source + " --denied --for "
+	switch {
+	case r.From.Namespace() != "" && podname.Peer(r.Example.FromPod) == "":
+		command += shellWord(r.Client().String())
+	case r.To.Namespace() == "":
+		return ""
+	case r.From.Prefix.IsSingleIP():
+		command += shellWord(r.Server().String()) + " --from " + r.From.Prefix.Addr().String()
+	default:
+		command += shellWord(r.Server().String()) + " --from " + shellWord(r.Caller())
+	}
+
+	if len(calls) > 0 {
+		command += " --to " + strings.Join(slices.Compact(slices.Sorted(slices.Values(calls))), ",")
+	}
+	return command
+}
+
+var plainWord = regexp.MustCompile(`^[\w./@-]+$`)
+
+// shellWord quotes a name if necessary. The author of a pod can give its owner any name, and an administrator copies the command.
+func shellWord(text string) string {
+	if plainWord.MatchString(text) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(spell.Printable(text), "'", `'\''`) + "'"
+}
