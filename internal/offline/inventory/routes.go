@@ -152,17 +152,29 @@ func (inv *Inventory) RouteCalls(recorded []*traffic.Connection) (calls []Call) 
 
 	controllers := inv.findControllers(recorded, classes)
 	for i, r := range inv.routes {
-		if found := controllers[r.class]; len(found) == 1 && r.staysInNamespace() {
+		found := slices.DeleteFunc(slices.Clone(controllers[r.class]), func(c controller) bool { return !c.mayServe(r.namespace) })
+		if len(found) == 1 && r.staysInNamespace() {
 			calls[i].Client, calls[i].Controller = found[0].Client(), found[0].From
 		}
 	}
 	return slices.DeleteFunc(calls, func(c Call) bool { return len(c.targets) == 0 })
 }
 
-// findControllers returns a connection of each workload that may serve a class. A wrong guess would open all backends
+// controller is a workload that may serve a class, as the client of one of its connections.
+type controller struct {
+	*traffic.Connection
+	leavesNamespace bool // it has called a backend of another namespace
+}
+
+// mayServe is false for other namespaces if all recorded backends are in its own, as those of a team's frontend are.
+func (c controller) mayServe(namespace string) bool {
+	return c.leavesNamespace || c.Client().Namespace == namespace
+}
+
+// findControllers returns each workload that may serve a class. A wrong guess would open all backends
 // to an application. So a controller must take calls from outside, and call the pods of backends by their own addresses.
 // Unlike a scraper, it calls little else in that way.
-func (inv *Inventory) findControllers(recorded []*traffic.Connection, classes map[serverPort][]string) map[string][]*traffic.Connection {
+func (inv *Inventory) findControllers(recorded []*traffic.Connection, classes map[serverPort][]string) map[string][]controller {
 	isPublic := map[history.Workload]bool{}
 	directCalls := map[history.Workload]map[serverPort]*traffic.Connection{}
 	for _, c := range recorded {
@@ -179,11 +191,16 @@ func (inv *Inventory) findControllers(recorded []*traffic.Connection, classes ma
 		}
 	}
 
-	controllers := map[string][]*traffic.Connection{}
+	controllers := map[string][]controller{}
 	for client, calls := range directCalls {
+		leavesNamespace := false
+		for at := range calls {
+			leavesNamespace = leavesNamespace || (len(classes[at]) > 0 && at.Namespace != client.Namespace)
+		}
+
 		if (isPublic[client] || inv.hasPublicService(client)) && inv.MayRun(client) {
 			for class, example := range inv.classesServedBy(calls, classes) {
-				controllers[class] = append(controllers[class], example)
+				controllers[class] = append(controllers[class], controller{example, leavesNamespace})
 			}
 		}
 	}
