@@ -35,6 +35,18 @@ func (m Member) Workload(namespace string) history.Workload {
 	return history.NewWorkload(namespace, m.Owner, m.Name)
 }
 
+// ContainerPorts returns those that the member's containers declare, each with only its number and protocol.
+func (m Member) ContainerPorts() (ports []ServedPort) {
+	for _, c := range (owner{pod: *m.spec}).containers() {
+		for _, p := range c.Ports {
+			if protocol, err := types.ParseProto(string(cmp.Or(p.Protocol, corev1.ProtocolTCP))); err == nil {
+				ports = append(ports, ServedPort{Port: uint16(p.ContainerPort), Protocol: protocol})
+			}
+		}
+	}
+	return ports
+}
+
 // ServedPort is a port of a pod to which a Service leads.
 type ServedPort struct {
 	Service     string // namespace/name

@@ -33,6 +33,7 @@ const (
 	NeedsLookup
 	ChangingLabel
 	OneOfASeries
+	EphemeralPort
 
 	// The policies allow more than one would expect.
 
@@ -41,6 +42,7 @@ const (
 	Lifted
 	Reopened
 	AnyOutsideHost
+	EphemeralRange
 	OpenHostPort
 	AnyLookup
 	WidensIsolated
@@ -78,9 +80,10 @@ var headings = map[Kind]string{
 	MissingNamespace: "kubectl apply fails, because the policies need namespaces that do not exist; " +
 		"create them, or delete those policies",
 	ConfiguredCall: "these calls are configured but not recorded, and would be denied; " +
-		"to allow those of one workload, run weir policy suggest --live --configured --for WORKLOAD",
+		"to allow those of one workload, run weir policy suggest --live --configured --for WORKLOAD, " +
+		"and for a Service of another namespace add --to SERVICE",
 	ClosedBackend: "a route or a monitor leads to these ports, and would be denied; let it call them, and suggest again",
-	InvalidPolicy: "these policies are not valid, and stay as they are; weir policy lint explains them",
+	InvalidPolicy: "these policies are not valid, and stay as they are; the commands explain why",
 	NotRun:        "these workloads have not run within the record, so their calls have no rules; let them run, and suggest again",
 	IdleCronJob:   "these CronJobs have no connection in the record; if they need one, wait for their next run",
 	UnnamedAddress: "no name is known for these outside addresses, so their rules fail when a host moves; " +
@@ -93,8 +96,12 @@ var headings = map[Kind]string{
 	NeedsLookup:   "toFQDNs allows these only after a new lookup; if one keeps addresses, as nginx does, restart it when you enforce",
 	ChangingLabel: "these are selected by labels that may change, and then their next pods are cut; give them a label that stays",
 	OneOfASeries:  "these differ from similar pods, so the next of their kind matches no policy; if they are one workload, give the flag",
+	EphemeralPort: "these calls go to ephemeral ports that no container or Service is known to declare; " +
+		"if a server gets another at its next start, that is denied, so give it a fixed port",
+	EphemeralRange: "these calls go to several ports that no container or Service is known to declare, so the whole ephemeral range is allowed; " +
+		"if a server has fixed ports, put those into the rules",
 	NoLabels: "pods of these namespaces have no labels, so their selectors also match future workloads there; " +
-		"label or delete them, and suggest again with --since",
+		"label or delete them, discard this suggestion, and suggest again with --since",
 	Inseparable: "no label separates these from another workload, which gets their rights and their limits; give one a label of its own",
 	Reopened:    "rules allow calls that were denied at their last attempt; remove those that you closed on purpose",
 	AnyOutsideHost: "these called more names than the history lists, so matchPattern: \"*\" lets them reach every outside host; " +
@@ -106,7 +113,7 @@ var headings = map[Kind]string{
 	Unjudged: "may not be allowed",
 	NothingAllowed: "these policies allow nothing that was recorded, because the connections of their pods were denied or came from their node; " +
 		"if they need more, record again in audit mode",
-	OtherEnd:            "these workloads get isolated, which may cut what a rule of their peer allows; repeat that rule in their policies",
+	OtherEnd:            "these workloads get isolated, which may cut what a rule of their peer allows; if you want those calls, repeat that rule in their policies",
 	DeclaredButIsolated: "your own policies isolate these ports already, so no rule is added; check that they allow the named clients",
 	HighPorts:           "these used many high ports, and the next ones may not be allowed; if the server chooses them, allow its range",
 	DefaultDenied: "the policy of --default-deny also isolates these workloads, which have no recorded connection; " +
@@ -114,12 +121,12 @@ var headings = map[Kind]string{
 	UncalledPort: "these ports of Services have no recorded call, so they get no rule; " +
 		"if they have clients, let them call and suggest again",
 	GlobalService: "these Services have backends in several clusters, and the rules allow only those that were recorded; " +
-		"check a failover with weir policy lint --peer",
+		"to check a failover, run weir policy lint DIR --peer NAME=DIR with the objects of each cluster",
 	UnseenStart: "these workloads started before the record began, so it lacks what they call only at their start; " +
 		"restart them, and suggest again",
 	SingleReplica:  "the only replica of a StatefulSet shows no calls between replicas; allow those before you scale up",
 	SingleInstance: "the only pod of an operator's server shows no calls between replicas; allow those before you scale up",
 	HostNetwork: "calls from a node's network to a probed port on the same node are taken for probes, and are cut when a pod moves; " +
 		"if these make any without a cluster IP, allow the entity remote-node",
-	NoPresentPod: "the selectors of these workloads match no present pod; leave their former pods out with --since",
+	NoPresentPod: "the selectors of these workloads match no present pod; discard this suggestion, and leave their former pods out with --since",
 }

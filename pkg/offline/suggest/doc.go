@@ -21,6 +21,10 @@
 // get a warning, and ten a range. A client on the pod's own node is taken for the kubelet if it used no cluster IP, and
 // the port has a probe or the pod's probes are unknown.
 //
+// Between pods, an undeclared port of the ephemeral range gets a warning, and a second one that whole range (ephemeral.go).
+//
+// A label that the user has ignored stays so in its namespace, by an annotation of the policies (ignored.go).
+//
 // Port ranges that touch are merged, and a name that a pattern covers is left out. A host port that only pods have used
 // is not public. Pods of the same node reach it from the node's bridge, which only the entity world of its family
 // matches.

@@ -31,6 +31,7 @@ type keptPolicy struct {
 	proposal.Policy               // its Value is a copy
 	before          *types.Policy // without the added rules
 	isInDirectory   bool
+	isNarrow        bool // it selects its pods by an ignored label; see discountNarrow
 }
 
 // isShared also holds for the policies that later runs have put beside the first.
@@ -59,13 +60,13 @@ func (m *maker) keepEarlier(sightings []sighting) error {
 		lacking:   map[leg]bool{},
 		blocked:   map[leg]bool{},
 	}
-	var policies []*types.Policy
+	var covered []*keptPolicy
 	for namespace, objects := range m.suggestedBefore {
 		for _, o := range objects {
 			k := m.keep(o)
 			g.kept[namespace] = append(g.kept[namespace], k)
 			if m.covers(namespace) {
-				policies = append(policies, k.before)
+				covered = append(covered, k)
 				m.warnOfRulesOnlyInCluster(k)
 			}
 		}
@@ -74,16 +75,24 @@ func (m *maker) keepEarlier(sightings []sighting) error {
 		return nil
 	}
 
+	m.discountNarrow(slices.Concat(slices.Collect(maps.Values(g.kept))...))
 	for _, w := range m.groups {
-		g.selecting[w] = slices.DeleteFunc(slices.Clone(g.kept[w.namespace]), func(k *keptPolicy) bool { return !k.selects(w) })
+		g.selecting[w] = slices.DeleteFunc(slices.Clone(g.kept[w.namespace]), func(k *keptPolicy) bool { return k.isNarrow || !k.selects(w) })
 		for _, p := range w.pods {
 			g.pods = append(g.pods, p.identity)
 		}
 	}
 
 	m.growth = g
-	if policies == nil { // only other namespaces have some, whose rules may name pods of this one
+	if covered == nil { // only other namespaces have some, whose rules may name pods of this one
 		return nil
+	}
+
+	var policies []*types.Policy
+	for _, k := range covered {
+		if !k.isNarrow {
+			policies = append(policies, k.before)
+		}
 	}
 
 	m.result.Proposal.HasGrown = true
@@ -105,7 +114,8 @@ func (m *maker) keep(o k8s.Object) *keptPolicy {
 	} else {
 		nobody := labels.NewSelector(labels.Requirement{Key: labels.KeyPodNamespace, Operator: labels.In})
 		k.before = &types.Policy{Resource: o.Resource, Subject: nobody}
-		m.warn(warnings.InvalidPolicy, o.String(), "%s is not valid, and stays as it is; weir policy lint explains it", o.Resource)
+		m.warn(warnings.InvalidPolicy, fmt.Sprintf("%s (%s)", o.Resource, lintCommand(o)),
+			"%s is not valid, and stays as it is; %s explains it", o.Resource, lintCommand(o))
 	}
 
 	// An object of the cluster has fields that only the API server may set.
@@ -126,6 +136,9 @@ func (m *maker) keep(o k8s.Object) *keptPolicy {
 	}
 	return k
 }
+
+// lintCommand returns the command that reads a policy of a file or of the cluster.
+func lintCommand(o k8s.Object) string { return "weir policy lint " + cmp.Or(o.File, "--live") }
 
 // warnOfRulesOnlyInCluster does not copy them, because the user may have removed them from the file on purpose.
 func (m *maker) warnOfRulesOnlyInCluster(k *keptPolicy) {
@@ -170,6 +183,14 @@ func (g *growth) find(namespace string, meets func(*keptPolicy) bool) (found []*
 func (g *growth) hasOwnPolicy(w *workload) bool {
 	return g != nil && slices.ContainsFunc(g.selecting[w], func(k *keptPolicy) bool {
 		return !k.isForNamespace() && (k.before.Isolates(types.Ingress) || k.before.Isolates(types.Egress))
+	})
+}
+
+// narrowPolicies returns those that isolate some pods of a workload by an ignored label.
+func (g *growth) narrowPolicies(w *workload) []*keptPolicy {
+	return g.find(w.namespace, func(k *keptPolicy) bool {
+		isolates := k.before.Isolates(types.Ingress) || k.before.Isolates(types.Egress)
+		return k.isNarrow && isolates && w.hasPodIn(k.before.Subject)
 	})
 }
 
@@ -240,7 +261,9 @@ func (m *maker) keepIsolation() {
 
 	for w, selecting := range m.growth.selecting {
 		if !m.growth.hasOwnPolicy(w) {
-			continue
+			if selecting = m.growth.narrowPolicies(w); selecting == nil {
+				continue
+			}
 		}
 		m.judged[w.id] = map[types.Direction]bool{}
 		for _, dir := range directions {

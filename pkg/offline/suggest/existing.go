@@ -27,15 +27,20 @@ func (m *maker) readExisting() {
 		}
 		seen[o.ID()] = true
 
+		if m.opts.Layout.Grow {
+			m.rememberEphemeral(o)
+		}
+
 		o = m.asSuggestionOfGroup(o)
 		if _, selector := inventory.Subject(o); selector != nil && strings.HasPrefix(o.Name, proposal.Prefix) {
 			m.suggestedBefore[o.Namespace] = append(m.suggestedBefore[o.Namespace], o)
+			m.rememberIgnored(o)
 			continue
 		}
 
 		policies, err := k8s.Translate(o, options)
 		if err != nil && (o.Namespace == "" || m.covers(o.Namespace)) {
-			m.note("what %s allows and isolates is not known here; weir policy lint explains it", o.Resource)
+			m.note("what %s allows and isolates is not known here; %s explains it", o.Resource, lintCommand(o))
 		}
 		for _, p := range policies {
 			if !p.Nodes && p.Gateway == nil && p.Expires.IsZero() {
@@ -166,6 +171,7 @@ func (m *maker) listOpen() (lines []string) {
 
 	lines = append(lines, m.openForNewPods())
 	lines = append(lines, m.listScrapers()...)
+	lines = append(lines, m.listControllers()...)
 	lines = append(lines, m.listCalico()...)
 
 	for _, text := range slices.Sorted(maps.Keys(wider)) {

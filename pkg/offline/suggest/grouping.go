@@ -18,7 +18,8 @@ func (m *maker) isBesideGrouping(namespace string) bool {
 	return m.result.Proposal.HasGrown && len(m.opts.Layout.Groups) > 0 && !m.isGivenGroup(namespace)
 }
 
-// allowCallsOfGroups adds the rules for the calls between a namespace and the given groups. It isolates no further pod.
+// allowCallsOfGroups adds the rules for the calls between a namespace and the given groups, and for those of
+// workloads whose label it is asked to ignore. Only the wider selectors of these isolate further pods.
 func (m *maker) allowCallsOfGroups(namespace string) error {
 	m.note("only calls from and to the grouped namespaces get new rules; for the others, suggest again without --group-namespaces")
 
@@ -32,25 +33,35 @@ func (m *maker) allowCallsOfGroups(namespace string) error {
 			ingress:  m.callsOfGroups(w, types.Ingress),
 			egress:   m.callsOfGroups(w, types.Egress),
 		}
-		if !s.isEmpty() {
+		if !s.isEmpty() || m.needsWiderPolicy(w) {
 			subjects = append(subjects, s)
 		}
 	}
 
 	m.nameSubjects(namespace, subjects)
 	for _, s := range subjects {
-		if err := m.growWorkload(*s); err != nil {
+		write := m.growWorkload
+		if m.needsWiderPolicy(s.workload) {
+			write = m.policy
+		}
+		if err := write(*s); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// needsWiderPolicy reports whether only policies with a label that is ignored from now on isolate a workload.
+func (m *maker) needsWiderPolicy(w *workload) bool {
+	return m.isWidenedNow(w) && !m.growth.hasOwnPolicy(w) && m.growth.narrowPolicies(w) != nil
+}
+
 // isolatedDirections counts the earlier suggestions and the user's own policies.
 func (m *maker) isolatedDirections(w *workload) map[types.Direction]bool {
 	isolated := map[types.Direction]bool{}
+	suggested := slices.Concat(m.growth.selecting[w], m.growth.narrowPolicies(w))
 	for _, dir := range directions {
-		bySuggestion := slices.ContainsFunc(m.growth.selecting[w], func(k *keptPolicy) bool { return k.before.Isolates(dir) })
+		bySuggestion := slices.ContainsFunc(suggested, func(k *keptPolicy) bool { return k.before.Isolates(dir) })
 		isolated[dir] = bySuggestion || m.isolatedBy(w, dir) != nil
 	}
 	return isolated
@@ -62,7 +73,8 @@ func (m *maker) callsOfGroups(w *workload, dir types.Direction) []flow {
 		return nil
 	}
 
+	isConcerned := func(e *end) bool { return m.isGivenGroup(e.namespace) || m.isWidenedNow(e.workload()) }
 	return slices.DeleteFunc(m.proxied(m.flows[side{w.id, dir}], dir), func(f flow) bool {
-		return !m.isGivenGroup(f.from.namespace) && !m.isGivenGroup(f.to.namespace)
+		return !isConcerned(f.from) && !isConcerned(f.to)
 	})
 }

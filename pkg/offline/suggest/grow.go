@@ -47,6 +47,7 @@ func (m *maker) growWorkload(s subject) error {
 		m.warnOf(s.workload, warnings.OpenHostPort, "", "%s: the rule for the pods that call its host port also allows outside clients", s.workload)
 	}
 
+	s.ingress, s.egress = m.withEphemeralRanges(s.ingress), m.withEphemeralRanges(s.egress)
 	s.egress = append(s.egress, lookups...)
 	pods, err := m.subjectOf(s)
 	if err != nil {

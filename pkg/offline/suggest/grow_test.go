@@ -153,11 +153,13 @@ func TestLaterRunsLoseNothingAllowTheirRecordAndThenRest(t *testing.T) {
 }
 
 func TestAFirstPolicyAdmitsThePeersWhoseKeptRulesNameIt(t *testing.T) {
-	report := app("stats/report")
+	report := app("shop/report")
 	rare := []call{{from: web, to: report, port: 8080}, {from: report, to: redis, port: 6379}}
-	earlier := suggestFor(t, nil, suggest.Options{DNS: true, Namespace: "shop"}, rare...).Objects
+	earlier := suggestFor(t, nil, suggest.Options{DNS: true}, rare...).Objects
+	earlier = slices.DeleteFunc(earlier, func(o k8s.Object) bool { return o.Name == "suggested-report" })
+	require.Len(t, earlier, 2)
 
-	for _, namespace := range []string{"", "stats"} {
+	for _, namespace := range []string{"", "shop"} {
 		options := growing(earlier, proposal.Layout{Files: true})
 		options.Namespace = namespace
 		r := suggestFor(t, nil, options, call{from: prometheus, to: report, port: 9090}, call{from: report, to: outsider, port: 443})

@@ -82,7 +82,7 @@ func (m *maker) keepPrintedNames(subjects []*subject, taken names) {
 	for _, s := range subjects {
 		for _, p := range s.workload.pods {
 			if p.judged {
-				all := m.allStableLabels(p.Labels, p.OwnerSelector, ofOwner[p.Owner])
+				all := m.allStableLabels(p, p.OwnerSelector, ofOwner[p.Owner])
 				candidates[group{labels: all}.key()] = candidate{all, s}
 			}
 		}
@@ -108,10 +108,12 @@ func (m *maker) keepPrintedNames(subjects []*subject, taken names) {
 }
 
 // allStableLabels returns the labels that a pod shares with the first possible candidate, without the ignored ones.
-func (m *maker) allStableLabels(podLabels map[string]string, candidates ...map[string]string) map[string]string {
+func (m *maker) allStableLabels(p *pod, candidates ...map[string]string) map[string]string {
+	podLabels := p.Labels
+	options := m.selectorOptions(p.namespace)
 	for _, candidate := range append(candidates, podLabels) {
 		stable := shared(podLabels, candidate)
-		maps.DeleteFunc(stable, func(key, _ string) bool { return m.opts.forSelectors().Ignores(key) })
+		maps.DeleteFunc(stable, func(key, _ string) bool { return options.Ignores(key) })
 		if len(stable) == 0 {
 			continue
 		}

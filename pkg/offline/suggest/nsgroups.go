@@ -100,6 +100,7 @@ func (m *maker) findMembers() error {
 			g.ofMember[namespace] = name
 			g.former = append(g.former, m.suggestedBefore[namespace]...)
 			delete(m.suggestedBefore, namespace)
+			m.ignoredBefore[name] = append(m.ignoredBefore[name], m.ignoredBefore[namespace]...)
 			g.addPod(namespace, nil) // stands for the pods that come later
 		}
 	}
@@ -253,6 +254,13 @@ func (m *maker) openInGroup(name string, policies []*types.Policy) string {
 		return text + "by the policies of this suggestion, these namespaces reach only those pods of each other whose ingress is open"
 	}
 	return text + "these calls also pass from one such namespace into any other: " + strings.Join(slices.Compact(calls), ", ")
+}
+
+// noteIfGroup says that the rules of a subject for a peer in another group hold for all namespaces of that group.
+func (m *maker) noteIfGroup(s subject, dir types.Direction, peer *end) {
+	if group, isGroup := m.nsGroups.byName[peer.namespace]; isGroup && peer.namespace != s.namespace {
+		m.note("the %s of %s has rules for pods of all namespaces with the label %s, also of future ones", dir, s.workload, group)
+	}
 }
 
 // workloadsIn names those of a group that a selector matches.

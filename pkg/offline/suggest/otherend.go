@@ -34,7 +34,7 @@ func (m *maker) withKeptCalls(flows []flow, w *workload, dir types.Direction) []
 	for _, namespace := range slices.Sorted(maps.Keys(m.growth.kept)) {
 		for _, k := range m.growth.kept[namespace] {
 			for _, r := range k.before.Rules {
-				if r.Direction != dir && r.Verdict == types.Allow && slices.ContainsFunc(r.Peers, namesWorkload) {
+				if !k.isNarrow && r.Direction != dir && r.Verdict == types.Allow && slices.ContainsFunc(r.Peers, namesWorkload) {
 					flows = m.withOtherEndOf(flows, w, k, r)
 				}
 			}
@@ -44,11 +44,17 @@ func (m *maker) withKeptCalls(flows []flow, w *workload, dir types.Direction) []
 }
 
 // withOtherEndOf adds the flows that a workload needs for one rule of its peer, or warns if they cannot be written.
+// A rule of another namespace gets only the warning, because another team may have written it.
 func (m *maker) withOtherEndOf(flows []flow, w *workload, k *keptPolicy, r types.Rule) []flow {
+	warn := func() {
+		m.warnOf(w, warnings.OtherEnd, r.Ref.String(),
+			"%s gets isolated, which may cut what %s allows; if you want those calls, repeat that rule in its policy", w, r.Ref)
+	}
+
 	peer := k.workload()
 	lacksNumber := func(p types.Port) bool { return p.Port == 0 && !p.ICMPType }
 	if peer == nil || r.Ports == nil || slices.ContainsFunc(r.Ports, lacksNumber) {
-		m.warnOf(w, warnings.OtherEnd, r.Ref.String(), "%s gets isolated, which may cut what %s allows; repeat that rule in its policy", w, r.Ref)
+		warn()
 		return flows
 	}
 
@@ -63,7 +69,11 @@ func (m *maker) withOtherEndOf(flows []flow, w *workload, k *keptPolicy, r types
 		isListed := slices.ContainsFunc(flows, func(f flow) bool {
 			return f.from.id == call.from.id && f.to.id == call.to.id && f.port.covers(call.port)
 		})
-		if !isListed && !m.coveredByDNS(call) {
+		switch {
+		case isListed || m.coveredByDNS(call):
+		case k.Namespace != w.namespace:
+			warn()
+		default:
 			flows = append(flows, call)
 		}
 	}

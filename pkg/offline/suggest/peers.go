@@ -37,7 +37,7 @@ func (m *maker) choosePeerSelectors(namespace, peer string, pods []*pod) {
 	}
 
 	workloads := map[string]*workload{}
-	for i, chosen := range selectors.Choose(given, m.opts.forSelectors()) {
+	for i, chosen := range selectors.Choose(given, m.selectorOptions(target.InCluster(namespace, peer))) {
 		g := group{namespace, chosen.Selector.Labels}
 		id := workloadID(g, chosen.Selector) + "\x00@" + peer
 		if workloads[id] == nil {
@@ -61,5 +61,5 @@ func (m *maker) warnIfGlobal(s *sighting) {
 		return
 	}
 	m.warn(warnings.GlobalService, s.service, "the Service %s has backends in several clusters, and the rules allow only those that were recorded; "+
-		"check that a failover is allowed with: weir policy lint --peer", s.service)
+		"to check a failover, run weir policy lint DIR --peer NAME=DIR with the objects of each cluster", s.service)
 }

@@ -51,12 +51,16 @@ type briefPort struct {
 	at time.Time
 }
 
+func (f flow) hasBriefPort() bool {
+	isHigh := f.port.proto.HasPorts() && f.port.number >= firstHighPort && f.requests == nil
+	return isHigh && (f.port.last != 0 || f.seen.isBrief())
+}
+
 func (p *peerPorts) add(f flow) {
 	p.peer.seen = p.peer.seen.with(f.seen)
 	p.requests[f.port] = union(p.requests[f.port], f.requests)
 
-	isHigh := f.port.proto.HasPorts() && f.port.number >= firstHighPort && f.requests == nil
-	if isHigh && (f.port.last != 0 || f.seen.isBrief()) {
+	if f.hasBriefPort() {
 		brief := briefPort{port: f.port}
 		if f.seen != nil {
 			brief.at = f.seen.first

@@ -1,6 +1,10 @@
 package suggest
 
 import (
+	"fmt"
+	"slices"
+	"strings"
+
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/traffic"
@@ -44,7 +48,21 @@ func (m *maker) addRoute(controller *end, b backend, place string) {
 	for dir, w := range [2]*workload{types.Ingress: b.pod.workload, types.Egress: controller.pod.workload} {
 		if m.isolatedBy(w, types.Direction(dir)) == nil {
 			m.addFlow(w.id, types.Direction(dir), f)
+			if m.covers(w.namespace) {
+				m.routed[controller.workload()] = append(m.routed[controller.workload()], b.Service)
+			}
 		}
 	}
 	m.growth.noteLacking(&sighting{flow: f}, f)
+}
+
+// listControllers names each workload that is taken for a controller, with the Services that it may call by that guess alone.
+func (m *maker) listControllers() (lines []string) {
+	for controller, services := range m.routed {
+		slices.Sort(services)
+		lines = append(lines, fmt.Sprintf("the backends of %s, for %s, which is taken for the controller of their routes",
+			strings.Join(slices.Compact(services), ", "), controller))
+	}
+	slices.Sort(lines)
+	return lines
 }
