@@ -44,6 +44,27 @@ func Remove(text []byte, document int, path []string, index int) ([]byte, error)
 	return nil, ErrNoPlace
 }
 
+// EmptyList writes [] for the null value at a path. It leaves any other value as it is.
+func EmptyList(text []byte, document int, path []string) ([]byte, error) {
+	documents, parent, err := parseTo(text, document, path[:len(path)-1])
+	if err != nil {
+		return nil, err
+	}
+	key := indexOfKey(parent, path[len(path)-1])
+	if key < 0 || parent.Content[key+1].Tag != "!!null" {
+		return text, nil
+	}
+
+	from := newSource(text).offsetOf(parent.Content[key])
+	edited := edit{offset: from + bytes.IndexByte(text[from:], ':') + 1, text: " []"}.apply(text)
+
+	*parent.Content[key+1] = yaml.Node{Kind: yaml.SequenceNode}
+	if !means(edited, documents) {
+		return nil, ErrNoPlace
+	}
+	return edited, nil
+}
+
 // blockItem returns the lines of an item.
 func (s source) blockItem(list *yaml.Node, index int) span {
 	item := list.Content[index]

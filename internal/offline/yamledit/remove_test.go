@@ -30,6 +30,18 @@ func TestARemovalKeepsEveryOtherByte(t *testing.T) {
 	}
 }
 
+func TestANullBecomesAnEmptyList(t *testing.T) {
+	for before, after := range map[string]string{
+		"spec:\n  egress: # none\n  other: 1\n": "spec:\n  egress: [] # none\n  other: 1\n",
+		"spec:\r\n  egress:\r\n":                "spec:\r\n  egress: []\r\n",
+		"spec: {egress: [a]}":                   "spec: {egress: [a]}",
+	} {
+		edited, err := EmptyList([]byte(before), 0, path)
+		require.NoError(t, err, before)
+		require.Equal(t, after, string(edited))
+	}
+}
+
 func TestAPathLeadsThroughLists(t *testing.T) {
 	edited, err := Remove([]byte("egress:\n- to: [a]\n- to: [b, c]\n"), 0, []string{"egress", "1", "to"}, 0)
 	require.NoError(t, err)
