@@ -5,6 +5,7 @@
 // that nothing else uses (roots.go). It renders each root, and follows the objects of Flux and
 // Argo CD to local paths (cluster.go). Checkout writes a git revision into a folder.
 // Propose chooses options for a repository (its roots in join.go).
+// Users says what deploys each file, in all roots of the repository (users.go).
 // MisspeltTests finds the tests that would not be run.
 // If the user must choose among roots, those that deploy others are listed first.
 //

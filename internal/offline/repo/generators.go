@@ -43,6 +43,7 @@ func (c *cluster) generate(set *object, generator *yaml.Node) (out []parameters,
 	case kind == "git":
 		out, err = c.generateFromGit(set, spec)
 	case kind == "clusters":
+		set.selectsClusters = true
 		out, err = c.generateClusters(set, spec)
 	case kind == "merge" && len(parts) > 0:
 		out, err = c.generateMerge(set, parts, manifests.Field(spec, "mergeKeys").Content)

@@ -19,6 +19,8 @@ type object struct {
 	leftOutBy string // what keeps its deployer from applying it; empty: nothing
 
 	deployer *object // nil for an object of a root
+
+	selectsClusters bool // an ApplicationSet, which is rendered for only one of the clusters that it may select
 }
 
 func newObject(n *yaml.Node, file string) *object {
