@@ -43,7 +43,16 @@ func (a *app) withRefusedChanges(err error) error {
 	return err
 }
 
-func describeChange(c amend.Change) string {
+func describeChange(c amend.Change) string { return describeEdit(c) + remarkIfUnlisted(c) }
+
+func remarkIfUnlisted(c amend.Change) string {
+	if c.IsUnlisted {
+		return "; it is not deployed until your kustomization lists it"
+	}
+	return ""
+}
+
+func describeEdit(c amend.Change) string {
 	switch {
 	case c.IsDeleted:
 		return "deleted " + c.Path

@@ -75,7 +75,7 @@ func (a *app) writeSuggestion(dir *outputDirectory, p proposal.Proposal, record 
 			if change.IsDeleted {
 				lines = append(lines, "deleted "+change.Path)
 			} else {
-				lines = append(lines, "wrote "+change.Path)
+				lines = append(lines, "wrote "+change.Path+remarkIfUnlisted(change))
 			}
 		}
 

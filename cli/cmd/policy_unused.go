@@ -111,7 +111,7 @@ func (a *app) runUnused(c *cobra.Command, o *offline, recorded replayFlags, remo
 	answer := map[string]any{"unused": append([]replay.Unused{}, unused...), "coverage": coverage}
 	var gone []string
 	if pods != nil {
-		gone = pods.Gone(f.Sketch.Policies)
+		gone = pods.Gone(withoutGuessed(o, args, f.Sketch.Policies))
 		answer["gone"] = append([]string{}, gone...)
 	}
 

@@ -2,18 +2,20 @@ package cmd
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/weirnet/weir/cli/folder"
-	"github.com/weirnet/weir/cli/internal/recording"
 	"github.com/weirnet/weir/cli/internal/workspace"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/amend"
 	"github.com/weirnet/weir/internal/offline/census"
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
@@ -24,22 +26,42 @@ func takeCensus(f *folder.Folder, cluster *inventory.Inventory, record *history.
 	return census.New(sketch, cluster, traffic.Pods(record.Rows()))
 }
 
-// removeGone is weir policy unused --remove.
-func (a *app) removeGone(o *offline, path string, pods *census.Census, record *history.Record) (err error) {
+// optionsWithoutGuess returns options that put the objects without a namespace into census.UnknownNamespace, unless -n or
+// the settings name one. The context's namespace says nothing about where a deployer puts them.
+func optionsWithoutGuess(o *offline) workspace.Options {
 	options := o.options()
-	var files recording.PolicyFiles
-	if options.Namespace.Given {
-		files.Namespace = options.Namespace
+	if !options.Namespace.Given {
+		options.Namespace.Value = census.UnknownNamespace
 	}
-	if options.Namespace, err = files.DefaultNamespace(o.live.cluster()); err != nil {
-		return err
-	}
+	return options
+}
 
+// withoutGuessed leaves out the policies of a path whose namespace was guessed, so that their workloads are not called gone.
+func withoutGuessed(o *offline, args []string, policies []*types.Policy) []*types.Policy {
+	if len(args) == 0 || filesource.IsStream(args[0]) {
+		return policies
+	}
+	deployed, _ := workspace.Renderer(optionsWithoutGuess(o))(args[0]) // the path has just been read
+
+	guessed := map[filesource.Place]bool{}
+	for _, p := range deployed.Policies {
+		if p.Namespace == census.UnknownNamespace {
+			guessed[filesource.Place{File: p.File, Line: p.Line}] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(policies), func(p *types.Policy) bool {
+		return guessed[filesource.Place{File: p.Resource.File, Line: p.Resource.Line}]
+	})
+}
+
+// removeGone is weir policy unused --remove.
+func (a *app) removeGone(o *offline, path string, pods *census.Census, record *history.Record) error {
+	options := optionsWithoutGuess(o)
 	edited, err := amend.Open(path, workspace.Renderer(options))
 	if err != nil {
 		return err
 	}
-	removal, err := edited.Remove(pods)
+	removal, err := edited.Remove(pods, func() ([]amend.User, error) { return workspace.Users(options, path) })
 	if err != nil {
 		return err
 	}
@@ -48,7 +70,8 @@ func (a *app) removeGone(o *offline, path string, pods *census.Census, record *h
 		return a.withRefusedChanges(err)
 	}
 
-	var warnings, commands []string
+	var commands []string
+	warnings := describeKept(removal.Kept)
 	for _, policy := range removal.Left {
 		warnings = append(warnings, policy.Placed()+" has rules for a workload that is gone, but cannot be edited; remove them by hand")
 	}
@@ -64,15 +87,40 @@ func (a *app) removeGone(o *offline, path string, pods *census.Census, record *h
 		"gone":     append([]string{}, removal.Gone...),
 		"files":    append([]amend.Change{}, changes...),
 		"commands": append([]string{}, commands...),
+		"kept":     append([]amend.Kept{}, removal.Kept...),
 		"coverage": coverage,
 	}
 	return a.show(answer, func() error {
 		defer printCoverage(a.out, coverage)
-		return writePrintable(a.out, describeRemoval(removal.Gone, changes, commands))
+		return writePrintable(a.out, describeRemoval(removal.Gone, changes, commands, len(warnings) > 0))
 	})
 }
 
-func describeRemoval(gone []string, changes []amend.Change, commands []string) (lines []string) {
+// describeKept returns one line for each reason.
+func describeKept(kept []amend.Kept) (lines []string) {
+	paths := map[string][]string{}
+	gone := map[string][]string{}
+	for _, k := range kept {
+		paths[k.Why] = append(paths[k.Why], k.Path)
+		gone[k.Why] = append(gone[k.Why], k.Gone...)
+	}
+
+	for _, why := range slices.Sorted(maps.Keys(paths)) {
+		rules := "all rules"
+		if names := slices.Compact(slices.Sorted(slices.Values(gone[why]))); len(names) > 0 {
+			rules = "the rules for " + strings.Join(names, " ")
+		}
+
+		files := slices.Compact(slices.Sorted(slices.Values(paths[why])))
+		lines = append(lines, fmt.Sprintf("%s stay in %s: %s", rules, spell.FirstFew(files, 5), why))
+	}
+	return lines
+}
+
+func describeRemoval(gone []string, changes []amend.Change, commands []string, hasWarned bool) (lines []string) {
+	if len(changes) == 0 && hasWarned {
+		return []string{"nothing was removed; the warnings say why"}
+	}
 	if len(changes) == 0 {
 		return []string{"nothing was removed; the rules of idle workloads stay"}
 	}

@@ -2,13 +2,16 @@ package cmd
 
 import (
 	"fmt"
+	"maps"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
+	networkingv1 "k8s.io/api/networking/v1"
 	"pgregory.net/rapid"
 
 	"github.com/weirnet/weir/api/v1/gen"
@@ -157,4 +160,124 @@ func TestTheWriterRefusesOrLosesNoRuleAndNoByte(t *testing.T) {
 
 	require.Positive(t, outcomes[exitFailed])
 	require.Greater(t, outcomes[exitOK], outcomes[exitFailed], "the writer must not pass by refusing")
+}
+
+// environment is an overlay with the apps that it deploys, or that run in its cluster.
+type environment struct {
+	dir   string
+	alive []string
+}
+
+// drawOverlays returns a base with one or two overlays. The first is that of the cluster of clusterWithIdleWorker.
+func drawOverlays(t *rapid.T) (files map[string]string, all []environment) {
+	apps := []string{"db", "web", "worker", "importer", "legacy"}
+	someApps := func(least int) *rapid.Generator[[]string] {
+		return rapid.SliceOfNDistinct(rapid.SampledFrom(apps), least, 3, rapid.ID)
+	}
+
+	files = map[string]string{}
+	namesNamespace := rapid.Bool().Draw(t, "the files name the namespace")
+	addPolicies := func(dir, prefix string) (listed []string) {
+		for _, app := range someApps(1).Draw(t, "policies") {
+			text := ingressPolicy(prefix+app, app, someApps(1).Draw(t, "clients")...)
+			if namesNamespace {
+				text = placedIn("shop", text)
+			}
+
+			files[dir+"/shop/"+app+".yaml"] = text
+			if listed == nil || rapid.IntRange(0, 3).Draw(t, "listed") < 3 {
+				listed = append(listed, "shop/"+app+".yaml")
+			}
+		}
+		return listed
+	}
+	resources := func(paths []string) string { return "resources:\n- " + strings.Join(paths, "\n- ") + "\n" }
+	files["base/kustomization.yaml"] = resources(addPolicies("base", "suggested-"))
+
+	all = []environment{{dir: "prod", alive: []string{"db", "web", "worker"}}}
+	if rapid.Bool().Draw(t, "shared") {
+		all = append(all, environment{dir: "staging", alive: someApps(0).Draw(t, "running")})
+	}
+
+	for i, e := range all {
+		listed := addPolicies(e.dir, e.dir+"-")
+		listed = append(listed, rapid.SampledFrom([]string{"../base", "../base", "../prod"}[:2+i]).Draw(t, "base"))
+		for _, app := range someApps(0).Draw(t, "deployed") {
+			name := e.dir + "-" + app
+			files[e.dir+"/"+name+".yaml"] = strings.Replace(podNamed(app), "name: "+app, "name: "+name, 1)
+			listed = append(listed, name+".yaml")
+			all[i].alive = append(all[i].alive, app)
+		}
+
+		namespace := rapid.SampledFrom([]string{"namespace: shop\n", "", "namespace: other\n"}[:2+i]).Draw(t, "namespace")
+		if namespace == "" && !namesNamespace {
+			namespace = "namespace: shop\n"
+		}
+		files[e.dir+"/kustomization.yaml"] = namespace + resources(listed)
+	}
+	return files, all
+}
+
+// rulesOf lists the living apps that an overlay isolates, and the living clients that they admit.
+func rulesOf(t require.TestingT, top string, e environment) (rules []string) {
+	deployed, err := workspace.Renderer(workspace.Options{})(filepath.Join(top, e.dir))
+	require.NoError(t, err)
+	require.Empty(t, deployed.Problems)
+
+	for _, o := range deployed.Policies {
+		policy, isPlain := o.Value.(*networkingv1.NetworkPolicy)
+		if !isPlain || !slices.Contains(e.alive, policy.Spec.PodSelector.MatchLabels["app"]) {
+			continue
+		}
+
+		rules = append(rules, o.ID())
+		for _, rule := range policy.Spec.Ingress {
+			for _, peer := range rule.From {
+				if peer.PodSelector != nil && slices.Contains(e.alive, peer.PodSelector.MatchLabels["app"]) {
+					rules = append(rules, o.ID()+" admits "+peer.PodSelector.MatchLabels["app"])
+				}
+			}
+		}
+	}
+	return rules
+}
+
+func TestNoOverlayLosesARuleOfAWorkloadThatItDeploysOrThatRuns(t *testing.T) {
+	record := savedRecord(t, recordOf(verdictsOf(shopWeb, shopDB, 5432)))
+	denials := savedRecord(t, recordOf(deniedAtServer(shopWeb, shopDB, 5432)))
+	remove := []string{"unused", "--remove", "--replay", record, "--kubeconfig", clusterWithIdleWorker(t, "")}
+	commands := [][]string{
+		slices.Concat(remove, []string{"--root", "prod", "."}),
+		slices.Concat(remove, []string{"prod"}),
+		slices.Concat(remove, []string{"base"}),
+		slices.Concat(remove, []string{"-n", "shop", "base/shop"}),
+		{"suggest", record, "--output-dir", "base"},
+		{"suggest", denials, "--denied", "--for", "shop/web", "--into", "prod"},
+	}
+
+	changes := map[string]int{}
+	rapid.Check(t, func(rt *rapid.T) {
+		files, environments := drawOverlays(rt)
+		top := repositoryOf(t, files)
+		before := map[string][]string{}
+		for _, e := range environments {
+			before[e.dir] = rulesOf(rt, top, e)
+		}
+
+		args := append([]string{"policy"}, rapid.SampledFrom(commands).Draw(rt, "command")...)
+		args[len(args)-1] = filepath.Join(top, args[len(args)-1])
+		code, _, errOut := runWeir(t, args...)
+		require.Equal(rt, exitOK, code, errOut)
+		if maps.Equal(files, filesIn(rt, top)) {
+			return
+		}
+
+		changes[args[1]]++
+		for _, e := range environments {
+			require.Subset(rt, rulesOf(rt, top, e), before[e.dir], e.dir)
+		}
+	})
+
+	require.Positive(t, changes["unused"], "the writer must not pass by keeping everything")
+	require.Positive(t, changes["suggest"])
 }

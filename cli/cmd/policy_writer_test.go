@@ -263,13 +263,13 @@ func TestASuggestionFromAShorterRecordCutsNothing(t *testing.T) {
 	require.Contains(t, succeed("unused", old, "--replay", before), "0 unused in")
 }
 
-func TestAFileThatItsKustomizationDoesNotListGetsNoRule(t *testing.T) {
+func TestANewFileThatTheKustomizationAroundItWouldMoveIsRefused(t *testing.T) {
 	record := savedRecord(t, recordOf(verdictsOf(shopWeb, shopDB, 5432)))
-	files := map[string]string{"kustomization.yaml": "resources: [network/db.yaml]\n", "network/db.yaml": databaseForAPI}
+	files := map[string]string{"kustomization.yaml": "namespace: other\nresources: [network/db.yaml]\n", "network/db.yaml": databaseForAPI}
 	top := repositoryOf(t, files)
 
 	code, _, errOut := runWeir(t, "policy", "suggest", record, "--output-dir", filepath.Join(top, "network"))
 	require.Equal(t, exitFailed, code)
-	require.Contains(t, errOut, "no kustomization lists it")
+	require.Contains(t, errOut, "would also deploy")
 	require.Equal(t, files, filesIn(t, top))
 }

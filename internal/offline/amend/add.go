@@ -27,7 +27,7 @@ type holder struct {
 
 // Add puts each addition into its workload's own policy, or else into a new one. inForce has the policies by which they were found.
 func (f *Folder) Add(additions []denials.Addition, inForce simulate.Sketch) error {
-	holders := f.holders(inForce.Cluster)
+	holders := f.holders(inForce)
 	byHolder := map[*holder][]denials.Addition{}
 	var homeless []denials.Addition
 	for _, a := range additions {
@@ -66,9 +66,15 @@ func (f *Folder) Add(additions []denials.Addition, inForce simulate.Sketch) erro
 	return f.addPolicies(homeless, holders, inForce)
 }
 
-func (f *Folder) holders(cluster string) (all []*holder) {
+// holders leaves out a waiting policy unless it is in force, because a rule in it would not end a denial.
+func (f *Folder) holders(inForce simulate.Sketch) (all []*holder) {
 	for _, p := range f.places {
-		policies, err := k8s.Translate(p.deployed[0], k8s.Options{ClusterName: cluster})
+		isSame := func(other *types.Policy) bool { return other.Resource.ID() == p.written.ID() }
+		if p.isWaiting && !slices.ContainsFunc(inForce.Policies, isSame) {
+			continue
+		}
+
+		policies, err := k8s.Translate(p.deployed[0], k8s.Options{ClusterName: inForce.Cluster})
 		isNamespaced := p.written.Kind == k8s.KindNetworkPolicy || p.written.Kind == api.KindNamespaced
 		if (isNamespaced || nsgroup.OfAll(policies) != nil) && err == nil && len(policies) == 1 && p.spec() != nil {
 			all = append(all, &holder{p, policies[0]})
@@ -109,6 +115,10 @@ func (p *place) root() *yaml.Node {
 	return nodes[0]
 }
 
+func (p *place) namesNamespace() bool {
+	return yamledit.Child(yamledit.Child(p.root(), "metadata"), "namespace") != nil
+}
+
 func (p *place) spec() *yaml.Node { return yamledit.Child(p.root(), "spec") }
 
 // extend adds all the rules that a policy lacks, or none.
@@ -137,8 +147,8 @@ func (f *Folder) addPolicies(additions []denials.Addition, holders []*holder, in
 	for _, p := range inForce.Policies {
 		taken[path.Join(p.Resource.Namespace, p.Resource.Name)] = true
 	}
-	for _, h := range holders {
-		taken[path.Join(h.written.Namespace, h.written.Name)] = true
+	for _, p := range f.places {
+		taken[path.Join(p.written.Namespace, p.written.Name)] = true
 	}
 
 	for _, group := range denials.ByPolicy(additions) {

@@ -7,6 +7,11 @@
 //
 // If the user gives a file or a plain folder inside a kustomization or a chart, that is rendered too.
 //
+// A file that its kustomization leaves out stays unlisted. Its suggested policies still get rules, which need not be deployed (unlisted.go).
+//
+// A census knows one cluster. So Remove asks what else in the repository uses a file, and keeps a document that may go
+// elsewhere, or whose namespace is unknown (evidence.go).
+//
 // A new policy goes beside the workload's others, or into NAMESPACE/WORKLOAD.yaml, which its kustomization then lists.
 //
 // # Neighbours

@@ -16,17 +16,20 @@ import (
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // Deployment is what a folder or a file puts into a cluster.
 type Deployment struct {
 	Policies   []k8s.Object    // each with the file and the line that it comes from
 	References *k8s.References // the objects to which they refer
+	Pods       []*workload.Pod
 	Problems   []source.Problem
 
-	// Both are empty for plain files, which need no rendering.
-	Inputs []string // the absolute paths that the rendering has read
-	Top    string   // of the repository
+	// These are empty for plain files, which need no rendering. Their paths are absolute.
+	Inputs  []string        // what the rendering has read
+	Visited map[string]bool // the files, kustomizations and charts that it has used
+	Top     string          // of the repository
 }
 
 // Renderer renders a folder or a file.
@@ -34,10 +37,12 @@ type Renderer func(path string) (Deployment, error)
 
 // Folder is the files of a folder, with the changes that are not saved yet. A single file counts as a folder that can get no other.
 type Folder struct {
-	path     string
-	isFile   bool
-	render   Renderer
-	deployed Deployment
+	path      string
+	isFile    bool
+	render    Renderer
+	deployed  Deployment
+	enclosing *view // the kustomization or chart around the folder; may be nil
+	outer     *file // that kustomization, if it lists files of the folder
 
 	names   []string // of all files that may hold objects
 	files   []*file  // those that can be edited
@@ -49,7 +54,8 @@ type Folder struct {
 // place is a document from which exactly one deployed policy comes, and which has nothing else.
 type place struct {
 	*part
-	written k8s.Object // as it was read, but in the namespace in which it is deployed
+	written   k8s.Object // as it was read, but in the namespace in which it is deployed
+	isWaiting bool       // nothing deploys it yet, so deployed only repeats written; see findWaiting
 }
 
 // Open reads and renders a file, or a folder with its subfolders. A path that does not exist counts as an empty folder.
@@ -78,8 +84,30 @@ func Open(path string, render Renderer) (*Folder, error) {
 	if f.deployed, err = render(path); err != nil {
 		return nil, err
 	}
+	if err := f.readEnclosing(); err != nil {
+		return nil, err
+	}
+
+	f.markUnlisted()
 	f.findPlaces()
+	f.findWaiting()
 	return f, nil
+}
+
+// readEnclosing lets the kustomization that lists the folder's files be edited with them.
+func (f *Folder) readEnclosing() error {
+	f.enclosing = f.enclosingView()
+	if f.isFile || f.enclosing == nil || !f.enclosing.mustDeploy {
+		return nil
+	}
+
+	name := repo.KustomizationIn(f.enclosing.path)
+	if name == "" {
+		return nil
+	}
+	err := f.read(repo.FromHere(name, f.path))
+	f.outer = f.fileAt(name)
+	return err
 }
 
 func (f *Folder) visit(name string, entry fs.DirEntry, err error) error {
@@ -189,26 +217,34 @@ func (p *part) policyIn(text []byte) (k8s.Object, error) {
 	return o, err
 }
 
-// isPlaced reports whether a deployed policy can be edited.
-func (f *Folder) isPlaced(o k8s.Object) bool {
-	return slices.ContainsFunc(f.places, func(p *place) bool { return p.deployed[0].Resource == o.Resource })
+// placeOf returns nil unless a deployed policy can be edited.
+func (f *Folder) placeOf(o k8s.Object) *place {
+	i := slices.IndexFunc(f.places, func(p *place) bool { return p.deployed[0].Resource == o.Resource })
+	if i < 0 {
+		return nil
+	}
+	return f.places[i]
 }
 
-// Policies returns what the folder deploys. Those that can be edited are as they are written, without the changes of a
-// kustomization. It fails if a suggested policy is damaged or doubled, because a later run would write that once more.
+// Policies returns what the folder deploys, and the suggestions that wait in unlisted files. Those that can be edited are as they
+// are written, without the changes of a kustomization. It fails if a suggested policy is damaged or doubled, because a later run would write that once more.
 func (f *Folder) Policies() ([]k8s.Object, error) {
 	if err := f.checkSuggestionsReadable(); err != nil {
 		return nil, err
 	}
 
+	policies := slices.Clone(f.deployed.Policies)
 	written := map[string]k8s.Object{}
 	for _, p := range f.places {
 		written[p.deployed[0].ID()] = p.written
+		if p.isWaiting {
+			policies = append(policies, p.written)
+		}
 	}
 
 	var all []k8s.Object
 	fileOf := map[string]string{}
-	for _, o := range f.deployed.Policies {
+	for _, o := range policies {
 		if other, twice := fileOf[o.ID()]; twice && strings.HasPrefix(o.Name, proposal.Prefix) {
 			return nil, fmt.Errorf("%s is in %s and in %s; delete one of them", o.Resource, other, o.File)
 		}
@@ -222,18 +258,19 @@ func (f *Folder) Policies() ([]k8s.Object, error) {
 	return all, nil
 }
 
+func isSuggestion(text []byte) bool { return bytes.Contains(text, []byte("name: "+proposal.Prefix)) }
+
+func (p *part) isDamagedSuggestion() bool {
+	_, err := p.policyIn(p.read)
+	return isSuggestion(p.read) && err != nil && !errors.Is(err, errNoPolicy)
+}
+
 // checkSuggestionsReadable looks into the files in which the rendering has found a problem.
 func (f *Folder) checkSuggestionsReadable() error {
-	isSuggestion := func(text []byte) bool { return bytes.Contains(text, []byte("name: "+proposal.Prefix)) }
-	isDamaged := func(p *part) bool {
-		_, err := p.policyIn(p.read)
-		return isSuggestion(p.read) && err != nil && !errors.Is(err, errNoPolicy)
-	}
-
 	for _, problem := range f.deployed.Problems {
 		var found bool
 		if file := f.fileAt(problem.File); file != nil {
-			found = slices.ContainsFunc(file.parts, isDamaged)
+			found = slices.ContainsFunc(file.parts, (*part).isDamagedSuggestion)
 		} else {
 			text, _ := filesource.ReadFile(problem.File) // the problem may be about a folder
 			found = isSuggestion(text)

@@ -23,6 +23,7 @@ type newPolicy struct {
 	workload string // names its file
 	text     string
 	rules    int
+	mayWait  bool // in an unlisted file, with the other suggestions for its workload
 }
 
 // addPolicy puts a policy into the given file, which may be nil, or else into NAMESPACE/WORKLOAD.yaml.
@@ -64,7 +65,20 @@ func (f *Folder) addPolicy(p newPolicy, beside *file) error {
 		if f.fileAt(candidate) == nil && !exists(candidate) {
 			f.create(candidate)
 		}
-		if file := f.fileAt(candidate); file != nil && file.take(p) {
+
+		file := f.fileAt(candidate)
+		if file == nil {
+			continue
+		}
+		if file.isUnlisted && !file.isNew {
+			if !p.mayWait || !isSuggestion(file.text()) {
+				continue
+			}
+			if slices.ContainsFunc(file.parts, (*part).isDamagedSuggestion) {
+				return fmt.Errorf("%s has a suggested policy that cannot be read; correct or delete it", file.path)
+			}
+		}
+		if file.take(p) {
 			return nil
 		}
 	}
@@ -84,30 +98,38 @@ func (f *Folder) create(path string) {
 	file.isNew = true
 	f.addFile(file)
 
+	if kustomization := f.kustomizationFor(path); kustomization != nil {
+		kustomization.list(entryFor(path))
+		file.isUnlisted = kustomization.isUnlisted
+	}
+}
+
+// kustomizationFor returns the nearest one above a file of the folder, or nil if that cannot be edited.
+func (f *Folder) kustomizationFor(path string) *file {
 	for dir := filepath.Dir(path); ; dir = filepath.Dir(dir) {
 		if name := repo.KustomizationIn(dir); name != "" {
-			f.fileAt(name).list(path)
-			return
+			return f.fileAt(name)
 		}
 		if dir == filepath.Clean(f.path) || dir == filepath.Dir(dir) {
-			return
+			return f.outer
 		}
 	}
 }
 
-// resources returns the part of a kustomization that has its fields, and the paths that it lists. The receiver may be nil.
-func (f *file) resources() (_ *part, paths []string) {
-	if f == nil {
-		return nil, nil
-	}
+// entryFor returns a path in the form in which resources returns them. It keeps the file's own name, which may be that of a link.
+func entryFor(path string) string {
+	return filepath.Join(realPath(filepath.Dir(path)), filepath.Base(path))
+}
 
+// resources returns the part of a kustomization that has its fields, and the paths that it lists.
+func (f *file) resources() (_ *part, paths []string) {
 	for _, p := range f.parts {
 		nodes, _ := yamledit.Parse(p.text) // the rendering reports a damaged one
 		if len(nodes) == 0 || nodes[0].Kind != yaml.MappingNode {
 			continue
 		}
 		for _, item := range items(nodes[0], resourcesPath[0]) {
-			paths = append(paths, filepath.Join(filepath.Dir(f.path), item.Value))
+			paths = append(paths, entryFor(filepath.Join(filepath.Dir(f.path), item.Value)))
 		}
 		return p, paths
 	}
@@ -128,7 +150,7 @@ func (f *file) list(path string) {
 		return
 	}
 
-	relative, _ := filepath.Rel(filepath.Dir(f.path), path) // both begin with the folder's path
+	relative, _ := filepath.Rel(realPath(filepath.Dir(f.path)), path) // both are absolute
 	if text, err := yamledit.Item(p.text, 0, resourcesPath, scalar(filepath.ToSlash(relative))); err == nil {
 		p.text = text
 	}
@@ -142,11 +164,16 @@ func (f *Folder) unlist(path string) {
 		}
 
 		p, listed := file.resources()
-		index := slices.Index(listed, path)
+		index := slices.Index(listed, entryFor(path))
 		if index < 0 {
 			continue
 		}
-		if text, err := yamledit.Remove(p.text, 0, resourcesPath, index); err == nil {
+
+		text, err := yamledit.Remove(p.text, 0, resourcesPath, index)
+		if err == nil && len(listed) == 1 { // kustomize refuses a file whose only field is null
+			text, err = yamledit.EmptyList(text, 0, resourcesPath)
+		}
+		if err == nil {
 			p.text = text
 		}
 	}

@@ -10,44 +10,100 @@ import (
 
 	"github.com/weirnet/weir/internal/offline/census"
 	"github.com/weirnet/weir/internal/offline/yamledit"
+	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
 // Removal is what Remove has done.
 type Removal struct {
-	Gone    []string         // the workloads that the folder had rules for
+	Gone    []string         // the workloads that the folder had rules for, apart from those of Kept
 	Deleted []types.Resource // the policies that the folder no longer has, and kubectl apply leaves in the cluster
 	Left    []types.Resource // those that have rules for gone workloads, and cannot be edited
+	Kept    []Kept
+}
+
+// Kept is a document that may have rules for gone workloads, and stays for lack of evidence.
+type Kept struct {
+	Path string   `json:"path"`
+	Gone []string `json:"gone"` // empty if its namespace is unknown
+	Why  string   `json:"why"`
 }
 
 // Remove takes away the policies of the workloads that are gone, and these workloads from the peers of other policies.
-// A direction that loses its last rule stays isolated.
-func (f *Folder) Remove(pods *census.Census) (r Removal, err error) {
-	for _, p := range f.places {
-		if policies := f.translate(p.deployed[0]); len(policies) > 0 && all(policies, pods.IsObsolete) {
-			f.deletePolicy(p)
-			r.Deleted = append(r.Deleted, p.deployed[0].Resource)
+// A direction that loses its last rule stays isolated. findUsers is only called if there may be something to remove.
+func (f *Folder) Remove(pods *census.Census, findUsers func() ([]User, error)) (r Removal, err error) {
+	pods = pods.With(f.deployed.Pods)
+	candidates := slices.DeleteFunc(slices.Clone(f.deployed.Policies), func(o k8s.Object) bool {
+		return o.Namespace != census.UnknownNamespace && gonePartsOf(f.translate(o), pods) == nil
+	})
+	if len(candidates) == 0 {
+		return r, nil
+	}
+
+	users, err := findUsers()
+	if err != nil {
+		return r, fmt.Errorf("nothing was removed, because it is not known what else uses the files: %w", err)
+	}
+	usersOf := usersByFile(users)
+
+	for _, o := range candidates {
+		p := f.placeOf(o)
+		why, err := f.objection(o, p, usersOf[realPath(o.File)], pods)
+		if err != nil {
+			return r, err
+		}
+
+		gone := pods.Gone(f.translate(o))
+		if why != "" {
+			r.Kept = append(r.Kept, Kept{Path: o.File, Gone: append([]string{}, gone...), Why: why})
 			continue
 		}
 
-		if err := f.prune(p, pods); errors.Is(err, yamledit.ErrNoPlace) {
-			r.Left = append(r.Left, p.deployed[0].Resource)
-		} else if err != nil {
-			return r, fmt.Errorf("removing rules from %s: %w", p.file.path, err)
-		}
-	}
-
-	for _, o := range f.deployed.Policies {
-		gone := pods.Gone(f.translate(o))
 		r.Gone = append(r.Gone, gone...)
-		if len(gone) > 0 && !f.isPlaced(o) {
+		if p == nil {
 			r.Left = append(r.Left, o.Resource)
+		} else if err := f.removeFrom(p, pods, &r); err != nil {
+			return r, fmt.Errorf("removing rules from %s: %w", p.file.path, err)
 		}
 	}
 
 	slices.Sort(r.Gone)
 	r.Gone = slices.Compact(r.Gone)
 	return r, nil
+}
+
+// removeFrom deletes or prunes one document, and notes the outcome.
+func (f *Folder) removeFrom(p *place, pods *census.Census, r *Removal) error {
+	if policies := f.translate(p.deployed[0]); len(policies) > 0 && all(policies, pods.IsObsolete) {
+		f.deletePolicy(p)
+		r.Deleted = append(r.Deleted, p.deployed[0].Resource)
+		return nil
+	}
+
+	err := f.prune(p, pods)
+	if errors.Is(err, yamledit.ErrNoPlace) {
+		r.Left = append(r.Left, p.deployed[0].Resource)
+		return nil
+	}
+	return err
+}
+
+// gonePart is a peer of a rule in one of a document's policies. The rule -1 stands for the whole policy.
+type gonePart struct{ policy, rule, peer int }
+
+// gonePartsOf returns what a removal would take from a document, in a form that does not depend on its labels.
+func gonePartsOf(policies []*types.Policy, pods *census.Census) (parts []gonePart) {
+	for i, policy := range policies {
+		if pods.IsObsolete(policy) {
+			parts = append(parts, gonePart{policy: i, rule: -1})
+		}
+		for j, r := range policy.Rules {
+			for _, peer := range gonePeers(r, policy, pods) {
+				parts = append(parts, gonePart{policy: i, rule: j, peer: peer})
+			}
+		}
+	}
+	return parts
 }
 
 func all[T any](items []T, meets func(T) bool) bool {

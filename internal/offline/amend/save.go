@@ -16,6 +16,8 @@ type Change struct {
 	IsNew     bool   `json:"new"`
 	Removed   int    `json:"removed,omitempty"` // the rules that are gone, or have lost peers
 	IsDeleted bool   `json:"deleted,omitempty"`
+
+	IsUnlisted bool `json:"unlisted,omitempty"` // its kustomization does not deploy it, so the change has no effect yet
 }
 
 // Save writes all changed files, or none. A kustomization may add its labels to the selectors of a new rule,
@@ -42,11 +44,12 @@ func (f *Folder) Save(pods []labels.LabelArray) (changes []Change, err error) {
 			Deletes: file.isDeleted,
 		})
 		changes = append(changes, Change{
-			Path:      file.path,
-			Rules:     file.added,
-			IsNew:     file.isNew,
-			Removed:   file.removed,
-			IsDeleted: file.isDeleted,
+			Path:       file.path,
+			Rules:      file.added,
+			IsNew:      file.isNew,
+			Removed:    file.removed,
+			IsDeleted:  file.isDeleted,
+			IsUnlisted: file.isUnlisted && !file.isDeleted,
 		})
 	}
 

@@ -93,7 +93,7 @@ func (f *Folder) writeSuggestion(at *place, isDeployed bool, policy proposal.Pol
 	rules := len(policy.Comments[types.Ingress]) + len(policy.Comments[types.Egress])
 	if !isDeployed {
 		workload := strings.TrimPrefix(policy.Name, proposal.Prefix)
-		return f.addPolicy(newPolicy{Resource: policy.Resource, workload: workload, text: text, rules: rules}, nil)
+		return f.addPolicy(newPolicy{Resource: policy.Resource, workload: workload, text: text, rules: rules, mayWait: true}, nil)
 	}
 
 	f.pending = append(f.pending, fmt.Sprintf("# in place of the former %s\n%s", policy.Resource, text))

@@ -21,6 +21,7 @@ type file struct {
 	encoding encoding.Encoding
 	parts    []*part
 
+	isUnlisted       bool // the kustomization above it does not deploy it
 	isNew, isDeleted bool
 	added, removed   int // rules
 }

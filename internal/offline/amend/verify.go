@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/weirnet/weir/internal/offline/clauses"
 	"github.com/weirnet/weir/internal/offline/repo"
@@ -27,6 +26,7 @@ type view struct {
 // intent is how the edited documents differ from what they were.
 type intent struct {
 	added, removed []clauses.Clause
+	required       []clauses.Clause // those of added whose files are deployed
 	pods           []labels.LabelArray
 }
 
@@ -38,7 +38,11 @@ func (f *Folder) verify(changed []*file, edits []userfiles.Edit, pods []labels.L
 	}
 	wanted.pods = pods
 
-	views := append([]view{{path: f.path, Deployment: f.deployed, mustDeploy: true}}, f.enclosingView()...)
+	views := []view{{path: f.path, Deployment: f.deployed, mustDeploy: true}}
+	if f.enclosing != nil {
+		views = append(views, *f.enclosing)
+	}
+
 	trial, err := newMirror(f.names, views, edits)
 	if err != nil {
 		return fmt.Errorf("trying the change on a copy: %w", err)
@@ -61,7 +65,7 @@ func (f *Folder) verify(changed []*file, edits []userfiles.Edit, pods []labels.L
 
 // intentOf fails if an edit has made a policy invalid.
 func (f *Folder) intentOf(changed []*file) (intent, error) {
-	var before, after []*types.Policy
+	var before, after, listed []*types.Policy
 	for _, file := range changed {
 		for _, p := range file.parts {
 			if bytes.Equal(p.read, p.text) {
@@ -83,11 +87,18 @@ func (f *Folder) intentOf(changed []*file) (intent, error) {
 				return intent{}, f.refuse("a policy in %s would be invalid: %v", file.path, err)
 			}
 			after = append(after, policies...)
+			if !file.isUnlisted {
+				listed = append(listed, policies...)
+			}
 		}
 	}
 
 	old, now := clauses.Of(before...), clauses.Of(after...)
-	return intent{added: clauses.Without(now, old), removed: clauses.Without(old, now)}, nil
+	return intent{
+		added:    clauses.Without(now, old),
+		removed:  clauses.Without(old, now),
+		required: clauses.Without(clauses.Of(listed...), old),
+	}, nil
 }
 
 func (f *Folder) translate(o k8s.Object) []*types.Policy { return f.deployed.translate(o) }
@@ -122,7 +133,7 @@ func (i intent) faultIn(v view, after Deployment) string {
 		return fmt.Sprintf("would also deploy %s, in %s", gained[0], gained[0].Policy.Resource)
 	}
 
-	missing := clauses.Set{Clauses: now, Pods: i.pods}.Uncovered(i.added)
+	missing := clauses.Set{Clauses: now, Pods: i.pods}.Uncovered(i.required)
 	if len(missing) == 0 || !v.mustDeploy {
 		return ""
 	}
@@ -136,7 +147,7 @@ func (i intent) faultIn(v view, after Deployment) string {
 
 // enclosingView returns the kustomization or chart around a file or a plain folder, if there is one. What looks like a
 // policy by itself may be a patch there.
-func (f *Folder) enclosingView() []view {
+func (f *Folder) enclosingView() *view {
 	own := realPath(f.path)
 	for dir := own; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		if repo.KustomizationIn(dir) == "" && !repo.IsChart(dir) {
@@ -153,10 +164,8 @@ func (f *Folder) enclosingView() []view {
 		if err != nil {
 			return nil // it needs flags or values, and the user has not asked about it
 		}
-		usesFolder := slices.ContainsFunc(deployed.Policies, func(o k8s.Object) bool {
-			return strings.HasPrefix(realPath(o.File)+string(filepath.Separator), own+string(filepath.Separator))
-		})
-		return []view{{path: dir, Deployment: deployed, mustDeploy: usesFolder}}
+		usesFolder := slices.ContainsFunc(deployed.Policies, func(o k8s.Object) bool { return isInside(own, realPath(o.File)) })
+		return &view{path: dir, Deployment: deployed, mustDeploy: usesFolder}
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package census
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -12,7 +13,11 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/workload"
 )
+
+// UnknownNamespace is the namespace to give to objects that name none. Nothing in it is gone, and its pods may be in any namespace.
+const UnknownNamespace = "namespace-not-given"
 
 // Census has all known pods of a cluster.
 type Census struct {
@@ -51,12 +56,30 @@ func New(s simulate.Sketch, cluster *inventory.Inventory, recorded []labels.Labe
 	return c
 }
 
+// With returns a census that also has the pods that some files deploy.
+func (c *Census) With(pods []*workload.Pod) *Census {
+	more := &Census{cluster: c.cluster, namespaces: maps.Clone(c.namespaces), pods: maps.Clone(c.pods)}
+	for _, p := range pods {
+		own := map[string]string{}
+		for _, l := range p.Labels {
+			own[l.Key] = l.Value
+		}
+
+		more.namespaces[p.Namespace] = true
+		more.pods[p.Namespace] = append(slices.Clip(more.pods[p.Namespace]), labels.PodLabels(labels.Pod{Labels: own}))
+	}
+	return more
+}
+
 // IsObsolete reports whether the pods that a policy was written for are gone. A clusterwide policy, and one that denies,
 // may be meant for pods that come later.
 func (c *Census) IsObsolete(p *types.Policy) bool {
 	denies := slices.ContainsFunc(p.Rules, func(r types.Rule) bool { return r.Verdict != types.Allow })
 	onlyRestricts := denies || !slices.ContainsFunc(clauses.Of(p), clauses.Clause.Allows)
-	if p.Resource.Namespace == "" || (onlyRestricts && !isSuggested(p) && c.namespaces[p.Resource.Namespace]) {
+	if p.Resource.Namespace == "" || p.Resource.Namespace == UnknownNamespace {
+		return false
+	}
+	if onlyRestricts && !isSuggested(p) && c.namespaces[p.Resource.Namespace] {
 		return false
 	}
 
@@ -80,7 +103,7 @@ func isSuggested(p *types.Policy) bool { return strings.HasPrefix(p.Resource.Nam
 
 func (c *Census) isGone(s labels.Selector, p *types.Policy) bool {
 	namespace := clauses.Namespace(s)
-	if namespace == "" || p.Order != nil {
+	if namespace == "" || namespace == UnknownNamespace || p.Order != nil {
 		return false
 	}
 
@@ -103,7 +126,8 @@ func (c *Census) isGone(s labels.Selector, p *types.Policy) bool {
 	if naming == nil && isSuggested(p) { // its selectors are those of workloads, whatever their labels are called
 		naming = plain
 	}
-	return naming != nil && !slices.ContainsFunc(c.pods[namespace], labels.NewSelector(naming...).Matches)
+	matches := labels.NewSelector(naming...).Matches
+	return naming != nil && !slices.ContainsFunc(c.pods[namespace], matches) && !slices.ContainsFunc(c.pods[UnknownNamespace], matches)
 }
 
 // isPlain reports whether a requirement asks for a label that templates, pods and records all have.

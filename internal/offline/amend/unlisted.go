@@ -1,0 +1,60 @@
+package amend
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/weirnet/weir/internal/offline/proposal"
+	"github.com/weirnet/weir/internal/offline/repo"
+)
+
+// markUnlisted marks the files that lie below a deployed kustomization, and that it leaves out.
+func (f *Folder) markUnlisted() {
+	deployer := f.deployed
+	if f.enclosing != nil && f.enclosing.mustDeploy {
+		deployer = f.enclosing.Deployment
+	}
+
+	used := map[string]bool{}
+	var kustomizations []string
+	for path := range deployer.Visited {
+		used[realPath(path)] = true
+		if repo.IsKustomization(path) {
+			kustomizations = append(kustomizations, realPath(filepath.Dir(path)))
+		}
+	}
+
+	for _, file := range f.files {
+		path := realPath(file.path)
+		file.isUnlisted = !used[path] && slices.ContainsFunc(kustomizations, func(dir string) bool { return isInside(dir, path) })
+	}
+}
+
+// findWaiting gives a place to each suggested policy of an unlisted file, unless the folder deploys one of that name.
+// A team that enforces one workload after the other has such files, and a later suggestion must not write them again.
+func (f *Folder) findWaiting() {
+	isDeployed := map[string]bool{}
+	for _, o := range f.deployed.Policies {
+		isDeployed[o.ID()] = true
+	}
+	for _, p := range f.places {
+		isDeployed[p.written.ID()] = true
+	}
+
+	for _, file := range f.files {
+		for _, p := range file.parts {
+			if !file.isUnlisted || len(p.deployed) > 0 {
+				continue
+			}
+
+			o, err := p.policyIn(p.read)
+			if err != nil || !strings.HasPrefix(o.Name, proposal.Prefix) || isDeployed[o.ID()] {
+				continue
+			}
+			o.Line += p.line - 1
+			p.deployed = append(p.deployed, o)
+			f.places = append(f.places, &place{part: p, written: o, isWaiting: true})
+		}
+	}
+}
