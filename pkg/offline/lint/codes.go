@@ -37,6 +37,7 @@ var (
 	everyNamespace    = Code{"WL120", "every-namespace", "An empty peer selector in a clusterwide policy matches the pods of all namespaces, not those of the same one."}
 	oneFamily         = Code{"WL121", "one-family", "An egress gateway policy takes all destinations of one IP family, so pods with both leave by the other as before."}
 	sharedAddress     = Code{"WL122", "shared-egress-address", "Egress gateway policies move one address among different nodes. If no node matches both, one loses its packets."}
+	serviceAnywhere   = Code{"WL123", "service-anywhere", "A toServices without a namespace matches the Services of all namespaces."}
 	NoNamespace       = Code{"WL201", "no-namespace", "The selector matches no known namespace."}
 	NoSubject         = Code{"WL202", "no-subject", "The policy selects none of the known pods."}
 	NoPeer            = Code{"WL203", "no-peer", "A peer selects none of the known pods."}
@@ -109,7 +110,7 @@ func (c Code) Severity() Severity {
 
 // FailsWhenNew reports whether a note is a probable mistake, which counts as a warning for the change that adds it.
 func (c Code) FailsWhenNew() bool {
-	return c == strayDash || c == everyNamespace || c == servicePort || c == nearNamespace || c == oneEnd || c == sharedAddress
+	return c == strayDash || c == everyNamespace || c == servicePort || c == nearNamespace || c == oneEnd || c == sharedAddress || c == serviceAnywhere
 }
 
 // Codes returns all codes, in order.
@@ -117,7 +118,7 @@ func Codes() []Code {
 	return []Code{
 		Refused, ExceptOutside, UnknownCode, NotTaken, NotRead,
 		EmptyRuleList, EmptyPeers, EmptyElement, EmptyIsAll, NoPolicyTypes, TypesIgnore, PortIsTCP, NotOutside, DenyOnly,
-		CIDROfPods, ExceptIsNoDeny, NothingLeft, Contradiction, HostBits, MisleadingForm, EntityIngress, BlockOfPods, strayDash, notEnforced, everyNamespace, oneFamily, sharedAddress,
+		CIDROfPods, ExceptIsNoDeny, NothingLeft, Contradiction, HostBits, MisleadingForm, EntityIngress, BlockOfPods, strayDash, notEnforced, everyNamespace, oneFamily, sharedAddress, serviceAnywhere,
 		NoNamespace, NoSubject, NoPeer, OtherNamespace, UnknownPort, HostNetworkOnly, NoReference, NoNamespaceObject, HostNetworkPeer, servicePort, nearNamespace, unknownCluster,
 		Overridden, Shadowed, RedundantPeer, oneEnd, denyMissesPeer, unevenService, serviceAddress, clientAddress, broadRule, serviceDetour,
 		OpenToWorld, OpenToOutside, ReleaseLabel, IdentityCost,

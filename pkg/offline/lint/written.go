@@ -158,6 +158,7 @@ func (l *linter) cilium(p part, s *api.Rule) {
 			l.report(p, EntityIngress, p.subjectPath(), "select the pods of your gateway by their labels", "reserved:ingress stands for Cilium's own gateway, so the policy selects nothing in Weir")
 		}
 	}
+	l.servicesAnywhere(p, s)
 	l.denyOnly(p, types.Ingress, len(s.Ingress), len(s.IngressDeny), s.EnableDefaultDeny.Ingress)
 	l.denyOnly(p, types.Egress, len(s.Egress), len(s.EgressDeny), s.EnableDefaultDeny.Egress)
 }
