@@ -94,3 +94,21 @@ func TestARepairThatMustBeDeployedAvoidsAnUnlistedFile(t *testing.T) {
 	require.Equal(t, waiting, filesIn(t, top)["db.yaml"])
 	require.Contains(t, filesIn(t, top)["shop/db.yaml"], "name: suggested-db-2")
 }
+
+func TestARuleForAnUnlistedDefaultDenyWaitsWithIt(t *testing.T) {
+	files := map[string]string{
+		"kustomization.yaml": "resources:\n- p/db.yaml\n- p/pods.yaml\n",
+		"p/db.yaml":          databaseForAPI,
+		"p/pods.yaml":        podsOfTheShop,
+		"p/deny.yaml":        policyText("NetworkPolicy", "shop", "deny", "  podSelector: {}\n  policyTypes: [Egress]\n"),
+	}
+	t.Chdir(repositoryOf(t, files))
+
+	code, out, errOut := admitWeb(t, "p")
+	require.Equal(t, exitOK, code, errOut)
+	require.Contains(t, out, "p/deny.yaml; it is not deployed until your kustomization lists it")
+	require.True(t, reachesDatabase(t, ".", "web"))
+
+	code, out, _ = runWeir(t, "policy", "explain", "-f", ".", "shop/web", "shop/api", "80")
+	require.Equal(t, exitOK, code, out)
+}

@@ -1,6 +1,7 @@
 package amend
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path"
@@ -168,6 +169,10 @@ func (f *Folder) addPolicies(additions []denials.Addition, holders []*holder, in
 		if own := slices.IndexFunc(holders, func(h *holder) bool { return a.BelongsIn(h.Policy) }); own >= 0 {
 			beside = holders[own].file
 		}
+		for _, one := range group {
+			beside = cmp.Or(f.unlistedIsolator(one, inForce.Policies), beside)
+		}
+
 		err = f.addPolicy(newPolicy{Resource: policy.Object.Resource, workload: a.Name, text: policy.Text, rules: len(policy.Rules)}, beside)
 		if err != nil {
 			return err

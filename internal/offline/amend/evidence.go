@@ -44,7 +44,9 @@ func (f *Folder) objection(o k8s.Object, p *place, users []*User, pods *census.C
 		return fmt.Sprintf(format, spell.FirstFew(names, 3)), nil
 	}
 
-	isTwin := func(other k8s.Object) bool { return other.File == o.File && other.Line == o.Line && other.ID() != o.ID() }
+	isTwin := func(other k8s.Object) bool {
+		return other.File == o.File && other.Line == o.Line && other.ID() != o.ID()
+	}
 	if p == nil && o.Namespace != census.UnknownNamespace && slices.ContainsFunc(f.deployed.Policies, isTwin) {
 		return "several policies come from one document; remove by hand what none of them needs", nil
 	}

@@ -5,8 +5,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/internal/offline/denials"
+	"github.com/weirnet/weir/internal/offline/placement"
 	"github.com/weirnet/weir/internal/offline/proposal"
 	"github.com/weirnet/weir/internal/offline/repo"
+	"github.com/weirnet/weir/pkg/policy/types"
 )
 
 // markUnlisted marks the files that lie below a deployed kustomization, and that it leaves out.
@@ -57,4 +60,24 @@ func (f *Folder) findWaiting() {
 			f.places = append(f.places, &place{part: p, written: o, isWaiting: true})
 		}
 	}
+}
+
+// unlistedIsolator returns the unlisted file whose policy alone isolates the pods of a new NetworkPolicy, or nil.
+// The new policy must wait in that file: deployed before it, it would isolate these pods and cut their other calls.
+func (f *Folder) unlistedIsolator(a denials.Addition, inForce []*types.Policy) (unlisted *file) {
+	if !a.Target.IsNetworkPolicy {
+		return nil
+	}
+
+	for _, p := range inForce {
+		if a.Target.Holder([]placement.Candidate{{Policy: p}}) < 0 {
+			continue
+		}
+
+		unlisted = f.fileAt(p.Resource.File)
+		if unlisted == nil || !unlisted.isUnlisted {
+			return nil
+		}
+	}
+	return unlisted
 }
