@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/internal/history"
@@ -18,6 +19,28 @@ import (
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
+
+// ReadSince is Read without the connections that were last seen before a time. The zero time leaves none out.
+func (f File) ReadSince(since time.Time) (Recording, error) {
+	in, err := f.Read()
+	if err != nil || since.IsZero() {
+		return in, err
+	}
+
+	rows := in.Record.Rows()
+	in.Record.Set = history.Set{}
+	for _, row := range rows {
+		if !row.Last.Before(since) {
+			in.Record.Add(*row)
+		}
+	}
+	if since.After(in.Record.Since) {
+		in.Record.Since = since
+	}
+
+	in.Events = slices.DeleteFunc(in.Events, func(e gen.Event) bool { return e.Time.Before(since) })
+	return in, nil
+}
 
 // SuggestAndJudge is Suggest, and also says which workloads are settled.
 func (in Recording) SuggestAndJudge(o suggest.Options) (suggest.Result, settled.Report, error) {
