@@ -142,6 +142,17 @@ func (m *Manager) Names(ctx context.Context) ([]wire.Name, error) {
 	return reply.Names, err
 }
 
+// SyncLog returns when the access records that the proxy has queued were passed on. Without a proxy there are none.
+func (m *Manager) SyncLog(ctx context.Context) error {
+	s := m.current()
+	if s == nil {
+		return nil
+	}
+
+	_, err := s.call(ctx, wire.Message{SendLog: true})
+	return err
+}
+
 func (m *Manager) current() *session {
 	m.mu.Lock()
 	defer m.mu.Unlock()

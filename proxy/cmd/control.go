@@ -38,6 +38,8 @@ func (p *proxy) serveControl(conn *net.UnixConn) {
 			}
 		case m.ListNames:
 			reply.Names = p.listNames()
+		case m.SendLog:
+			p.sendLog(c.Send)
 		case m.ListResolvers && pods != nil:
 			reply.Resolvers = pods.Resolvers()
 		case m.ListExpired && pods != nil:

@@ -2,6 +2,7 @@ package cell
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -94,7 +95,7 @@ func (n *recordedNode) Sync(ctx context.Context) error {
 	if err := n.m.Maps.Events.Sync(ctx); err != nil {
 		return err
 	}
-	return n.events.PublishLosses()
+	return errors.Join(n.events.PublishLosses(), n.m.Proxy.SyncLog(ctx))
 }
 
 // missesPods reports whether a pod can start, and end again, while no agent runs. It has no programs then, and leaves no event.

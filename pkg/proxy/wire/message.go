@@ -18,6 +18,7 @@ type Message struct {
 	// From the agent.
 	Policy    *Policy `json:"policy,omitempty"`    // the reply has Ack
 	ListNames bool    `json:"listNames,omitempty"` // the reply has Names, which may be empty
+	SendLog   bool    `json:"sendLog,omitempty"`   // the reply is empty, and comes after the queued access records
 
 	// From the agent, if Hello has PerPod.
 	ListResolvers bool            `json:"listResolvers,omitempty"` // the reply has Resolvers
