@@ -14,6 +14,7 @@ var formerPod = &End{Labels: []string{"reserved:" + UnknownPod}}
 // WithPodsRecognised returns the rows with an unknown pod in place of each outside end that is really a pod. A node
 // takes a pod for the outside while it does not know the pod's network: just after its start, and after the pod's node has left.
 func WithPodsRecognised(rows []*Row) []*Row {
+	rows = WithPodsNamed(rows)
 	addresses := map[netip.Addr]bool{}
 	names := map[string]bool{}
 	for _, r := range rows {
@@ -47,6 +48,48 @@ func WithPodsRecognised(rows []*Row) []*Row {
 		}
 	}
 	return recognised
+}
+
+// WithPodsNamed gives an end its pod and workload if another row has them for the same address and labels.
+// A node can learn the labels of another node's pod before its name.
+func WithPodsNamed(rows []*Row) []*Row {
+	isNameless := func(e *End, pod string) bool { return pod == "" && e.Workload == "" && e.Namespace() != "" }
+	lacksName := func(r *Row) bool { return isNameless(r.From, r.Example.FromPod) || isNameless(r.To, r.Example.ToPod) }
+	if !slices.ContainsFunc(rows, lacksName) {
+		return rows
+	}
+
+	type namedEnd struct {
+		end *End
+		pod string
+	}
+	known := map[netip.Addr]namedEnd{}
+	for _, r := range rows {
+		if r.Example.FromPod != "" {
+			known[r.Example.FromAddr] = namedEnd{r.From, r.Example.FromPod}
+		}
+		if r.Example.ToPod != "" {
+			known[r.Example.ToAddr] = namedEnd{r.To, r.Example.ToPod}
+		}
+	}
+
+	name := func(e *End, pod string, addr netip.Addr) (*End, string) {
+		if other, ok := known[addr]; ok && isNameless(e, pod) && slices.Equal(e.Labels, other.end.Labels) {
+			return other.end, other.pod
+		}
+		return e, pod
+	}
+
+	named := slices.Clone(rows)
+	for i, r := range rows {
+		if lacksName(r) {
+			row := *r
+			row.From, row.Example.FromPod = name(r.From, r.Example.FromPod, r.Example.FromAddr)
+			row.To, row.Example.ToPod = name(r.To, r.Example.ToPod, r.Example.ToAddr)
+			named[i] = &row
+		}
+	}
+	return named
 }
 
 // podOfName returns NAMESPACE/POD for a name of the form POD.SERVICE.NAMESPACE.svc, and otherwise "".

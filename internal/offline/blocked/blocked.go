@@ -44,9 +44,10 @@ type Calls map[string]types.Resource
 
 // Correct returns a record in which the calls that the engine of a sketch blocks are denied. Their rows have no review.
 func Correct(record *history.Record, s simulate.Sketch) (*history.Record, Calls, error) {
-	seen := newEvidence(record.Rows(), s)
+	rows := history.WithPodsNamed(record.Rows())
+	seen := newEvidence(rows, s)
 	var doubtful []*traffic.Connection
-	for _, r := range record.Rows() {
+	for _, r := range rows {
 		if r.Outcome != history.Denied && isPredictable(r) && !seen.hasArrived(r) {
 			doubtful = append(doubtful, &traffic.Connection{Row: *r})
 		}
@@ -71,7 +72,7 @@ func Correct(record *history.Record, s simulate.Sketch) (*history.Record, Calls,
 	}
 
 	corrected := *record
-	corrected.Set = withDenials(record.Rows(), replaced, denials)
+	corrected.Set = withDenials(rows, replaced, denials)
 	return &corrected, calls, nil
 }
 

@@ -2,6 +2,7 @@ package traffic
 
 import (
 	"fmt"
+	"net/netip"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -27,4 +28,20 @@ func TestAnUnknownPodCountsOnlyIfItsOwnNodeHasNoRow(t *testing.T) {
 	} {
 		require.Equal(t, want, fmt.Sprint(Join(rows)))
 	}
+}
+
+func TestAPodWhoseNameOneNodeLackedIsOneWorkload(t *testing.T) {
+	end := func(app, owner string) *history.End {
+		return &history.End{Labels: []string{"k8s:app=" + app, "k8s:io.kubernetes.pod.namespace=t"}, Workload: owner}
+	}
+	web, db := end("web", "Deployment/web"), end("db", "StatefulSet/db")
+	row := func(to *history.End, pod string) *history.Row {
+		return &history.Row{
+			Key:     history.Key{From: web, To: to, Protocol: types.ProtoTCP, Port: 1, Outcome: history.Allowed},
+			Example: history.Example{FromPod: "t/web-1", ToPod: pod, ToAddr: netip.MustParseAddr("10.0.0.2")},
+		}
+	}
+
+	require.Equal(t, "[t/web -> t/db 1/TCP]", fmt.Sprint(Join([]*history.Row{row(end("db", ""), ""), row(db, "t/db-0")})))
+	require.Len(t, Join([]*history.Row{row(end("former", ""), ""), row(db, "t/db-0")}), 2, "another pod had the address")
 }
