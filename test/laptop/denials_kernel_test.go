@@ -31,7 +31,8 @@ func TestLivingUnderEnforcement(t *testing.T) {
 	t.Run("the pods of a node that has left are no outside addresses", s.departedPodsStayPods)
 	t.Run("a new application learns its rules", s.newApplicationLearns)
 	t.Run("learning opens no link-local address, and ends at Ctrl-C", s.linkLocalStaysClosed)
-	t.Run("learning fails if a call stays denied", s.deniedCallFailsLearning)
+	t.Run("learning ends when its terminal closes, and fails if a call stays denied", s.deniedCallFailsLearning)
+	t.Run("a printed command allows only the calls that were printed with it", s.commandsAllowWhatTheyShow)
 	t.Run("learning ends at its deadline without the command and the operator", s.deadlineHolds)
 	t.Run("the history outlives the agent and its disk", s.historyOutlivesDisk)
 	t.Run("a scan causes no flood and hides no denial", s.scanHidesNothing)
@@ -78,6 +79,33 @@ func (s *enforced) eventsMendDenials(t *testing.T) {
 	})
 }
 
+func (s *enforced) commandsAllowWhatTheyShow(t *testing.T) {
+	printed := regexp.MustCompile(`weir policy suggest .*`)
+	web, cache := s.deployIsolated(t, "web"), s.deployIsolated(t, "cache")
+	proxy := s.deploy(t, 0, "network", "proxy")
+	wanted, foreign := cache.Addresses[0], s.db.Addresses[0]
+
+	require.False(t, s.reaches(web, wanted))
+	ofEvent := printed.FindString(s.await(t, eventsOf(web), "shop/cache on 80/TCP"))
+
+	// These come after the Event, or have no end in the namespace of the list.
+	for _, to := range []netip.Addr{foreign, beyondNode} {
+		require.False(t, s.reaches(web, to))
+	}
+	require.False(t, s.reaches(proxy, wanted))
+	require.False(t, s.reaches(proxy, foreign))
+	ofList := printed.FindString(s.run(t, 0, "{ "+listDenials+" -n shop || true; } | grep -A1 ^network/proxy"))
+
+	s.run(t, 0, ofEvent+" | kubectl apply -f -; "+ofList+" | kubectl apply -f -")
+	s.Boxes[0].Eventually("the shown calls pass", func() bool { return s.reaches(web, wanted) && s.reaches(proxy, wanted) })
+	s.settle()
+	assert.False(t, s.reaches(web, foreign))
+	assert.False(t, s.reaches(web, beyondNode))
+	assert.False(t, s.reaches(proxy, foreign))
+
+	s.run(t, 0, "kubectl -n shop delete --force pod web cache; kubectl -n network delete --force pod proxy")
+}
+
 func (s *enforced) denialsClose(t *testing.T) {
 	for _, name := range []string{"unwanted", "mislabelled", "deleted"} {
 		require.False(t, s.reaches(s.deploy(t, 0, "vault", name), s.db.Addresses[0]))
@@ -89,7 +117,8 @@ func (s *enforced) denialsClose(t *testing.T) {
   spec: {endpointSelector: {matchLabels: {app: db}}, ingressDeny: [{fromEndpoints: [{matchLabels: {app: unwanted}}]}]}}`)
 	s.run(t, 0, "kubectl -n vault label --overwrite pod mislabelled app=backup; kubectl -n vault delete --force pod deleted")
 	s.await(t, listDenials, "^0 open denials\nnot listed: 1 connection that a deny rule stops")
-	s.await(t, listDenials, "not listed: 1 denial whose client or server has no pod")
+	s.await(t, listDenials, "not listed: 1 denial whose client or server has no pod now; see weir flows history")
+	s.run(t, 0, "weir flows history", `vault/unwanted +vault/db .* denied`, `vault/deleted +vault/db .* denied`)
 }
 
 func (s *enforced) otherEndDismisses(t *testing.T) {
@@ -137,6 +166,13 @@ func (s *enforced) searchListIsNoDenial(t *testing.T) {
 
 	s.lookUp(t, searcher, "db.vault.svc.cluster.local")
 	s.await(t, listDenials, `(?s)DNS db\.vault\.svc\.cluster\.local, .*\n2 open denials\n`)
+
+	// The command waits for nothing, although the proxy reports in batches.
+	for _, name := range []string{"new.example.test.vault.svc.cluster.local", "new.example.test.cluster.local", "new.example.test"} {
+		s.lookUp(t, searcher, name)
+	}
+	rules := s.run(t, 0, "weir policy suggest --live --denied --for vault/searcher", `matchName: new\.example\.test\n`)
+	assert.NotRegexp(t, `example\.test\..*cluster\.local`, rules)
 
 	s.run(t, 0, "kubectl -n vault delete --force pod searcher; kubectl -n vault delete cnp one-name")
 	s.await(t, listDenials, "^0 open denials")

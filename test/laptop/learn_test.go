@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 
@@ -32,8 +33,9 @@ func (s *enforced) startLearning(t *testing.T, args string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	t.Cleanup(cancel)
 
+	// A test that runs under nohup would pass that on.
 	s.run(t, 0, "rm -f learn.log")
-	cmd := s.command(ctx, "exec weir policy learn --live --into policies "+args+" >learn.log 2>&1")
+	cmd := s.command(ctx, "exec env --default-signal=HUP weir policy learn --live --into policies "+args+" >learn.log 2>&1")
 	require.NoError(t, cmd.Start())
 	s.await(t, learnLog, "learning has begun")
 	return cmd
@@ -178,7 +180,7 @@ func (s *enforced) deniedCallFailsLearning(t *testing.T) {
 	require.True(t, s.reaches(uploader, payments))
 	require.False(t, s.reaches(uploader, beyondNode))
 
-	require.NoError(t, learning.Process.Signal(os.Interrupt))
+	require.NoError(t, learning.Process.Signal(syscall.SIGHUP))
 	assert.ErrorContains(t, learning.Wait(), "exit status 1")
 	s.run(t, 0, learnLog, "no rule was written for 1 call")
 

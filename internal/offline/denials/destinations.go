@@ -98,7 +98,8 @@ func (p *planner) toDestinations(all []*traffic.Connection) (selected, others []
 // warnOfBorder names an allowed call that leaves the workload's namespace, unless the user has chosen it.
 func (p *planner) warnOfBorder(d denial) {
 	isChosen := len(p.destinations) > 0 || d.Client() != p.workload
-	if isChosen || p.isLearning || p.configured != nil {
+	isLookup := d.Request.Protocol == "DNS" // the client reaches that name server already
+	if isChosen || isLookup || p.isLearning || p.configured != nil {
 		return
 	}
 

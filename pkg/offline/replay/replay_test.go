@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
@@ -31,4 +32,20 @@ func TestARuleThatMatchedACNAMEIsNotOverlooked(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, [2]int{len(got.Changes), len(got.Unjudged)}, "%s: %+v", rule, got)
 	}
+}
+
+func TestARowOfAnotherNodeKeepsItsName(t *testing.T) {
+	row, ok := history.RowOf(&gen.Event{
+		Type: gen.EventVerdict, Verdict: gen.VerdictAllow, Direction: gen.DirectionIngress, Proto: "TCP",
+		Source:      gen.EventPeer{IP: "192.0.2.2", Labels: []string{"reserved:remote-node"}},
+		Destination: gen.EventPeer{IP: "10.0.0.1", Port: 8080, Pod: "shop/admin", Labels: []string{"k8s:io.kubernetes.pod.namespace=shop"}},
+	}, func(string) bool { return false })
+	require.True(t, ok)
+
+	r := NewRecording()
+	r.Add(new(row.Event()), 1)
+	got, err := r.Diff(simulate.Sketch{}, simulate.Sketch{Mode: types.ModeAlways})
+	require.NoError(t, err)
+	require.Len(t, got.Changes, 1)
+	require.Equal(t, "remote-node", got.Changes[0].From)
 }
