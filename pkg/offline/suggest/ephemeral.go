@@ -129,6 +129,7 @@ func (m *maker) withEphemeralRanges(flows []flow) []flow {
 
 		allowed, warning := m.portFor(use.client, use.server, f.port)
 		if warning != nil {
+			warning.IsGone = allowed == f.port && (m.isGone(use.client.pods...) || m.isGone(use.server.pods...))
 			m.addWarning(*warning)
 		}
 		if allowed != f.port {
