@@ -55,8 +55,7 @@ func (a Agents) FillRequest(ctx context.Context, request *denials.Request, files
 	}
 
 	request.Complete = true
-	request.Policies, err = readApplied(options, files.Paths...)
-	return err
+	return fillPolicies(request, options, files.Paths...)
 }
 
 // inventoryOf lists further kinds only for configured calls.
@@ -84,8 +83,7 @@ func (f File) FillRequest(request *denials.Request, files PolicyFiles) error {
 	if err != nil {
 		return err
 	}
-	request.Policies, err = readApplied(workspace.Options{Namespace: namespace, Warn: files.Warn}, files.Paths...)
-	return err
+	return fillPolicies(request, workspace.Options{Namespace: namespace, Warn: files.Warn}, files.Paths...)
 }
 
 // PlanDenied finds the rules for a filled request, and limits the coverage of its record to the time of the plan.

@@ -99,8 +99,7 @@ func (l *Learning) readCluster(ctx context.Context) error {
 	if l.request.Cluster, err = inventory.Read(objects); err != nil {
 		return err
 	}
-	l.request.Policies, err = readApplied(l.options)
-	return err
+	return fillPolicies(&l.request, l.options)
 }
 
 // Open creates the opening, and returns when all agents apply it. Call Close after an error too.
@@ -198,11 +197,11 @@ func (l *Learning) Lacking(ctx context.Context) (denials.Plan, error) {
 // Write adds those rules of the last Lacking that the files lack too. It skips the calls that were written before,
 // because the user may have removed their rules since.
 func (l *Learning) Write(folder *amend.Folder, written []string) (_ []amend.Change, err error) {
-	request := l.request
-	request.Skip = written
-	if request.Policies, err = l.PoliciesWith(folder); err != nil {
+	request, err := l.requestWith(folder)
+	if err != nil {
 		return nil, err
 	}
+	request.Skip = written
 
 	plan, err := request.Learn()
 	if err != nil {
@@ -216,8 +215,14 @@ func (l *Learning) Write(folder *amend.Folder, written []string) (_ []amend.Chan
 
 // PoliciesWith returns the policies of the cluster after the files are applied.
 func (l *Learning) PoliciesWith(folder *amend.Folder) (simulate.Sketch, error) {
-	if folder.IsEmpty() {
-		return l.request.Policies, nil
+	request, err := l.requestWith(folder)
+	return request.Policies, err
+}
+
+func (l *Learning) requestWith(folder *amend.Folder) (request denials.Request, err error) {
+	request = l.request
+	if !folder.IsEmpty() {
+		err = fillPolicies(&request, l.options, l.files.Paths...)
 	}
-	return readApplied(l.options, l.files.Paths...)
+	return request, err
 }

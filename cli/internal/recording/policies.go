@@ -14,6 +14,7 @@ import (
 	"github.com/weirnet/weir/cli/internal/kubeclient"
 	"github.com/weirnet/weir/cli/internal/livecluster"
 	"github.com/weirnet/weir/cli/internal/workspace"
+	"github.com/weirnet/weir/internal/offline/denials"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/hubble/transport"
 	"github.com/weirnet/weir/pkg/offline/simulate"
@@ -71,13 +72,20 @@ const calicoDoesNotCount = "Calico's own policies are not judged here, because W
 
 // readApplied returns the cluster of the options as it is after the files are applied.
 func readApplied(options workspace.Options, files ...string) (simulate.Sketch, error) {
+	var request denials.Request
+	err := fillPolicies(&request, options, files...)
+	return request.Policies, err
+}
+
+// fillPolicies gives a request the result of readApplied, and the same policies as they are written, with their annotations.
+func fillPolicies(request *denials.Request, options workspace.Options, files ...string) error {
 	side, err := workspace.Open(options, files...)
 	if err != nil {
-		return simulate.Sketch{}, err
+		return err
 	}
 	f, err := side.ReadComplete()
 	if err != nil {
-		return simulate.Sketch{}, err
+		return err
 	}
 
 	enforced := f.WithoutCalico()
@@ -88,7 +96,10 @@ func readApplied(options workspace.Options, files ...string) (simulate.Sketch, e
 	// The policy of weir policy learn will soon be gone.
 	sketch := enforced.Sketch
 	sketch.Policies = slices.DeleteFunc(slices.Clone(sketch.Policies), func(p *policytypes.Policy) bool { return !p.Expires.IsZero() })
-	return sketch, nil
+
+	request.Policies = sketch
+	request.Options.Layout.Existing = f.Policies()
+	return nil
 }
 
 // clusterInForce reads the objects of a cluster, and also returns their text.

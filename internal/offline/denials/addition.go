@@ -35,6 +35,7 @@ type Addition struct {
 	group         nsgroup.Group // zero: it is for one namespace
 	pod           knownPod
 	neighbours    []knownPod
+	ignored       []string // the label keys that the user has left out of the selector
 }
 
 // rule is a member of ingress or egress, as JSON.
@@ -152,6 +153,7 @@ func (p *planner) additionFor(c *traffic.Connection, direction types.Direction, 
 		subject:    policies[0].Subject,
 		pod:        knownPod{workload: owner},
 		neighbours: p.pods,
+		ignored:    p.adder.IgnoredLabels(end),
 	}
 	a.group, _ = nsgroup.Of(policies[0])
 	a.pod.labels, err = labels.ParseArray(end.Labels...)

@@ -137,6 +137,7 @@ func (q Request) newPlanner(known directory, expected ...*traffic.Connection) (_
 	}
 
 	selectorOptions := suggest.Options{IgnoreLabels: q.Options.IgnoreLabels, KeepLabels: q.Options.KeepLabels}
+	selectorOptions.Layout.Existing = q.Options.Layout.Existing
 	selectorOptions.Layout.Groups = nsgroup.OfAll(q.Policies.Policies)
 	if p.adder, err = suggest.NewAdder(p.all, q.Cluster, selectorOptions); err != nil {
 		return nil, err

@@ -77,6 +77,12 @@ func (a Addition) BelongsIn(policy *types.Policy) bool {
 		return false
 	}
 
+	// A policy from before a label was ignored does not select the next pods.
+	asksForIgnored := func(r labels.Requirement) bool { return r.Operator == labels.In && slices.Contains(a.ignored, r.Key) }
+	if slices.ContainsFunc(policy.Subject.Requirements(), asksForIgnored) {
+		return false
+	}
+
 	return !slices.ContainsFunc(a.neighbours, func(other knownPod) bool {
 		return policy.Selects(other.labels) && !a.subject.Matches(other.labels) && !a.isReplica(other)
 	})
