@@ -261,7 +261,8 @@ func (m *maker) keepIsolation() {
 
 	for w, selecting := range m.growth.selecting {
 		if !m.growth.hasOwnPolicy(w) {
-			if selecting = m.growth.narrowPolicies(w); selecting == nil {
+			selecting = m.growth.narrowPolicies(w)
+			if selecting == nil {
 				continue
 			}
 		}
