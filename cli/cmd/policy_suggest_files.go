@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weirnet/weir/cli/internal/workspace"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/amend"
 	"github.com/weirnet/weir/internal/offline/proposal"
@@ -20,7 +21,8 @@ const outputDirFlag = "output-dir"
 
 // outputDirectory is where weir policy suggest writes its files.
 type outputDirectory struct {
-	path string
+	path     string
+	replaces bool // the earlier suggestions
 	*amend.Folder
 }
 
@@ -47,7 +49,7 @@ func (a *app) openOutputDirectory(c *cobra.Command, q *historyQuery, asksAgents 
 	}
 
 	layout.Files = true
-	return &outputDirectory{path, folder}, nil
+	return &outputDirectory{path, !layout.Grow, folder}, nil
 }
 
 // writeSuggestion writes the files that have changed. answer is for -o json.
@@ -55,6 +57,12 @@ func (a *app) writeSuggestion(dir *outputDirectory, p proposal.Proposal, record 
 	if err := dir.Suggest(p); err != nil {
 		return a.withRefusedChanges(err)
 	}
+	if dir.replaces {
+		if err := dir.CheckRemovals(func() ([]amend.User, error) { return workspace.Users(workspace.Options{}, dir.path) }); err != nil {
+			return err
+		}
+	}
+
 	changes, err := dir.Save(traffic.Pods(record.Rows()))
 	if err != nil {
 		return a.withRefusedChanges(err)

@@ -242,3 +242,28 @@ func TestADeletedFileLeavesTheKustomizationAroundItsFolder(t *testing.T) {
 	require.Contains(t, out, "changed kustomization.yaml\ndeleted p/old.yaml\n")
 	require.Equal(t, "resources:\n- p/db.yaml\n", filesIn(t, top)["kustomization.yaml"])
 }
+
+func TestReplaceTakesNoRuleFromABaseOfSeveralOverlays(t *testing.T) {
+	const overlay = "resources: [../base]\n"
+	t.Chdir(repositoryOf(t, map[string]string{"base/kustomization.yaml": "resources: []\n", "prod/kustomization.yaml": overlay}))
+	suggest := func(port uint16, flags ...string) (int, string) {
+		record := savedRecord(t, recordOf(verdictsOf(shopWeb, shopDB, port)))
+		code, _, errOut := runWeir(t, append([]string{"policy", "suggest", record, "--output-dir", "base"}, flags...)...)
+		return code, errOut
+	}
+
+	for _, port := range []uint16{80, 81} {
+		code, errOut := suggest(port, "--replace")
+		require.Equal(t, exitOK, code, errOut)
+	}
+
+	write(t, "staging/kustomization.yaml", overlay)
+	before := filesIn(t, ".")
+	code, errOut := suggest(82, "--replace")
+	require.Equal(t, exitFailed, code)
+	require.Contains(t, errOut, "would lose rules: several places deploy the file (prod, staging)")
+	require.Equal(t, before, filesIn(t, "."))
+
+	code, errOut = suggest(82)
+	require.Equal(t, exitOK, code, errOut)
+}

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/weirnet/weir/internal/offline/census"
 	"github.com/weirnet/weir/internal/offline/repo"
@@ -36,12 +37,7 @@ func usersByFile(users []User) map[string][]*User {
 // if the policy has a known namespace, and goes nowhere but into the cluster of the census. p is nil if it cannot be edited.
 func (f *Folder) objection(o k8s.Object, p *place, users []*User, pods *census.Census) (string, error) {
 	if len(users) > 1 {
-		var names []string
-		for _, u := range users {
-			names = append(names, u.Name)
-		}
-		const format = "several places deploy the file (%s), and one cluster cannot speak for all; remove by hand what none of them needs"
-		return fmt.Sprintf(format, spell.FirstFew(names, 3)), nil
+		return objectionOfMany(users), nil
 	}
 
 	isTwin := func(other k8s.Object) bool {
@@ -60,6 +56,44 @@ func (f *Folder) objection(o k8s.Object, p *place, users []*User, pods *census.C
 		return "nothing names the namespace; give it with -n", nil
 	}
 	return "", nil
+}
+
+func objectionOfMany(users []*User) string {
+	var names []string
+	for _, u := range users {
+		names = append(names, u.Name)
+	}
+
+	const format = "several places deploy the file (%s), and one cluster cannot speak for all; remove by hand what none of them needs"
+	return fmt.Sprintf(format, spell.FirstFew(names, 3))
+}
+
+// CheckRemovals fails if the unsaved changes take a rule from a file that several places deploy.
+// findUsers is only called if they take any.
+func (f *Folder) CheckRemovals(findUsers func() ([]User, error)) error {
+	usersOf := sync.OnceValues(func() (map[string][]*User, error) {
+		users, err := findUsers()
+		return usersByFile(users), err
+	})
+
+	for _, edited := range f.files {
+		change, err := f.intentOf([]*file{edited})
+		if err != nil {
+			return err
+		}
+		if len(change.removed) == 0 {
+			continue
+		}
+
+		byFile, err := usersOf()
+		if err != nil {
+			return fmt.Errorf("nothing was written, because it is not known what else uses the files: %w", err)
+		}
+		if users := byFile[realPath(edited.path)]; len(users) > 1 {
+			return fmt.Errorf("nothing was written, because %s would lose rules: %s", edited.path, objectionOfMany(users))
+		}
+	}
+	return nil
 }
 
 // objectionOf is for the only user of a document's file.
