@@ -157,7 +157,7 @@ var adviceCases = []adviceCase{
 		assert.NotContains(s, s.suggest(flags...), "allowed by its address")
 		assert.True(s, s.allows(adviceWeb, sceneApp("edge/gw"), 8080))
 	}},
-	{"denied calls", []string{" --denied --for WORKLOAD"}, func(s *adviceScene) {
+	{"denied calls", []string{" --denied --for WORKLOAD", "give --live or --into"}, func(s *adviceScene) {
 		s.saw(verdictsOf(adviceCache, adviceDB, 80), deniedAtFirstEnd(adviceWeb, adviceDB, 80))
 		command := s.advised(s.suggest(), `run: (weir policy suggest .*)`, "FILE", s.record, "WORKLOAD", "shop/web", "DIR", "policies")
 		require.False(s, s.allows(adviceWeb, adviceDB, 80))
@@ -186,7 +186,7 @@ var adviceCases = []adviceCase{
 		followConfigured(s, "http://cache:8080", "these calls are configured")
 		assert.True(s, s.allows(adviceWeb, adviceCache, 8080))
 	}},
-	{"a configured call to another namespace", []string{"--to SERVICE"}, func(s *adviceScene) {
+	{"a configured call to another namespace", []string{"--to SERVICE", "no rule unless you give --to"}, func(s *adviceScene) {
 		followConfigured(s, "http://pg.data.svc.cluster.local:8080", "these calls are configured")
 		assert.True(s, s.allows(adviceWeb, advicePG, 8080))
 	}},
@@ -285,7 +285,7 @@ func followConfigured(s *adviceScene, address, warning string) {
 }
 
 func TestAdviceWorksWhenItIsFollowed(t *testing.T) {
-	for _, c := range adviceCases {
+	for _, c := range slices.Concat(adviceCases, repairAdviceCases) {
 		t.Run(c.name, func(t *testing.T) { c.follow(newAdviceScene(t)) })
 	}
 }
@@ -295,11 +295,15 @@ var noAdvice = []string{
 	"which --shared takes for a scraper",
 	"the policy of --default-deny also isolates",
 	"that last passed by weir policy learn",
+	"--to %s matches no recent denial",
 }
 
+// adviceForAgents has the texts that TestLivingUnderEnforcement follows, because their commands ask agents.
+var adviceForAgents = []string{"weir flows history lists those"}
+
 func TestEachWarningWithAFlagOrACommandHasAnAdviceCase(t *testing.T) {
-	known := slices.Clone(noAdvice)
-	for _, c := range adviceCases {
+	known := slices.Concat(noAdvice, adviceForAgents)
+	for _, c := range slices.Concat(adviceCases, repairAdviceCases) {
 		known = append(known, c.texts...)
 	}
 
@@ -310,6 +314,7 @@ func TestEachWarningWithAFlagOrACommandHasAnAdviceCase(t *testing.T) {
 		"../../internal/offline/nsgroup/*.go",
 		"../../internal/offline/staged/*.go",
 		"../../internal/offline/inventory/*.go",
+		"../../internal/offline/denials/*.go",
 		"../internal/recording/*.go",
 		"policy_suggest_files.go")
 	require.Greater(t, len(messages), len(adviceCases))
@@ -323,7 +328,7 @@ func TestEachWarningWithAFlagOrACommandHasAnAdviceCase(t *testing.T) {
 var namesCommand = regexp.MustCompile(`(^|[ (])(--[a-z]|-[a-z] \S|weir )`)
 
 // messagesWithCommands returns the string literals of some files that name a flag or a command. It leaves out errors,
-// and a flag alone, which is a part of another message.
+// and a flag or a command alone, which is a part of another message.
 func messagesWithCommands(t *testing.T, patterns ...string) (messages []string) {
 	visit := func(node ast.Node) bool {
 		switch n := node.(type) {
@@ -333,7 +338,7 @@ func messagesWithCommands(t *testing.T, patterns ...string) (messages []string) 
 		case *ast.CompositeLit:
 			return fmt.Sprint(n.Type) != "usageError"
 		case *ast.BasicLit:
-			if text, err := strconv.Unquote(n.Value); err == nil && namesCommand.MatchString(text) && !isLoneFlag(text) {
+			if text, err := strconv.Unquote(n.Value); err == nil && namesCommand.MatchString(text) && !isFragment(text) {
 				messages = append(messages, text)
 			}
 		}
@@ -353,6 +358,6 @@ func messagesWithCommands(t *testing.T, patterns ...string) (messages []string) 
 	return messages
 }
 
-func isLoneFlag(text string) bool {
-	return strings.HasPrefix(strings.TrimSpace(text), "--") && len(strings.Fields(text)) == 1
+func isFragment(text string) bool {
+	return regexp.MustCompile(`^\s*--\S+\s*$|^weir policy \w+ $`).MatchString(text)
 }

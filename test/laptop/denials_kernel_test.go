@@ -118,6 +118,7 @@ func (s *enforced) denialsClose(t *testing.T) {
 	s.run(t, 0, "kubectl -n vault label --overwrite pod mislabelled app=backup; kubectl -n vault delete --force pod deleted")
 	s.await(t, listDenials, "^0 open denials\nnot listed: 1 connection that a deny rule stops")
 	s.await(t, listDenials, "not listed: 1 denial whose client or server has no pod now; see weir flows history")
+	s.run(t, 2, "weir policy suggest --live --denied --for no/such", "weir flows history lists those that it has")
 	s.run(t, 0, "weir flows history", `vault/unwanted +vault/db .* denied`, `vault/deleted +vault/db .* denied`)
 }
 

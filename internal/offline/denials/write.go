@@ -107,7 +107,12 @@ func newObject(name string, plain bool, additions ...Addition) (k8s.Object, erro
 	}
 
 	namespace, name := additions[0].PolicyNamed(name)
-	whole := map[string]any{"metadata": map[string]string{"name": name, "namespace": namespace}, "spec": spec}
+	metadata := map[string]any{"name": name, "namespace": namespace}
+	if ignored := additions[0].ignored; len(ignored) > 0 {
+		metadata["annotations"] = map[string]string{proposal.IgnoredLabels: strings.Join(ignored, ",")}
+	}
+
+	whole := map[string]any{"metadata": metadata, "spec": spec}
 	if plain {
 		whole["apiVersion"], whole["kind"] = "networking.k8s.io/v1", k8s.KindNetworkPolicy
 		spec["podSelector"] = additions[0].Target.Selector(additions[0].selector)

@@ -23,6 +23,10 @@ import (
 // Prefix begins the name of each suggested policy.
 const Prefix = "suggested-"
 
+// IgnoredLabels is the annotation in which a policy lists the keys that the user has left out of its selector, as in
+// "dag_id,task_id". It holds only for the policy's namespace, so no team widens the selectors of another.
+const IgnoredLabels = "weir.dev/ignored-labels"
+
 // Layout says how rules are divided into policies.
 type Layout struct {
 	// Files names new policies after their workloads, and makes all of them CiliumNetworkPolicies,

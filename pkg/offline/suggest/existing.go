@@ -32,9 +32,9 @@ func (m *maker) readExisting() {
 		}
 
 		o = m.asSuggestionOfGroup(o)
+		m.rememberIgnored(o)
 		if _, selector := inventory.Subject(o); selector != nil && strings.HasPrefix(o.Name, proposal.Prefix) {
 			m.suggestedBefore[o.Namespace] = append(m.suggestedBefore[o.Namespace], o)
-			m.rememberIgnored(o)
 			continue
 		}
 

@@ -5,24 +5,21 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/internal/offline/inventory"
+	"github.com/weirnet/weir/internal/offline/proposal"
 	"github.com/weirnet/weir/internal/offline/selectors"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
-// ignoredLabels is the annotation in which a suggested policy lists the keys that the user has left out of its
-// selector, as in "dag_id,task_id". It holds only for the policy's namespace, so no team widens the selectors of another.
-const ignoredLabels = "weir.dev/ignored-labels"
-
-// rememberIgnored reads the annotation of an earlier suggestion.
+// rememberIgnored reads the annotation of an existing policy.
 func (m *maker) rememberIgnored(o k8s.Object) {
 	m.ignoredBefore[o.Namespace] = append(m.ignoredBefore[o.Namespace], ignoredBy(o)...)
 }
 
 func ignoredBy(o k8s.Object) []string {
 	meta, _ := inventory.Subject(o)
-	return strings.FieldsFunc(meta.Annotations[ignoredLabels], func(r rune) bool { return r == ',' || r == ' ' })
+	return strings.FieldsFunc(meta.Annotations[proposal.IgnoredLabels], func(r rune) bool { return r == ',' || r == ' ' })
 }
 
 // noteUnremembered names the keys that later runs will not know, because no new policy is for their pods.
@@ -32,7 +29,7 @@ func (m *maker) noteUnremembered() {
 			remembers := func(o k8s.Object) bool { return o.Namespace == w.namespace && slices.Contains(ignoredBy(o), key) }
 			if !slices.Contains(m.ignoredBefore[w.namespace], key) && !slices.ContainsFunc(m.result.Objects, remembers) {
 				m.note("no policy of %s records that the label %s is ignored; for later runs, give one the annotation %s: %[2]s",
-					w.namespace, key, ignoredLabels)
+					w.namespace, key, proposal.IgnoredLabels)
 			}
 		}
 	}
