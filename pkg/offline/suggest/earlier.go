@@ -259,13 +259,13 @@ func (m *maker) keepIsolation() {
 		return
 	}
 
-	for w, selecting := range m.growth.selecting {
-		if !m.growth.hasOwnPolicy(w) {
-			selecting = m.growth.narrowPolicies(w)
-			if selecting == nil {
-				continue
-			}
+	for w := range m.growth.selecting {
+		if !m.growth.hasOwnPolicy(w) && m.growth.narrowPolicies(w) == nil {
+			continue
 		}
+
+		// A policy for only some of its pods counts too, because those need the rules.
+		selecting := m.growth.find(w.namespace, func(k *keptPolicy) bool { return w.hasPodIn(k.before.Subject) })
 		m.judged[w.id] = map[types.Direction]bool{}
 		for _, dir := range directions {
 			m.judged[w.id][dir] = slices.ContainsFunc(selecting, func(k *keptPolicy) bool { return k.before.Isolates(dir) })

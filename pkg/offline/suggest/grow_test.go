@@ -152,6 +152,17 @@ func TestLaterRunsLoseNothingAllowTheirRecordAndThenRest(t *testing.T) {
 	})
 }
 
+func TestALaterRunServesAnEarlierPolicyThatSelectsOnlySomePodsOfAWorkload(t *testing.T) {
+	worker := app("shop/web", "component=worker")
+
+	var earlier []k8s.Object
+	for _, c := range []call{{from: orders, to: worker, port: 443}, {from: web, to: orders, port: 443}, {from: web, to: worker, port: 443}} {
+		r := suggestFor(t, nil, growing(earlier, proposal.Layout{}), c)
+		assert.Empty(t, cut(t, r, c))
+		earlier = r.Objects
+	}
+}
+
 func TestAFirstPolicyAdmitsThePeersWhoseKeptRulesNameIt(t *testing.T) {
 	report := app("shop/report")
 	rare := []call{{from: web, to: report, port: 8080}, {from: report, to: redis, port: 6379}}
