@@ -27,7 +27,8 @@ func (a Agents) readEngine(ctx context.Context) (e secondEngine) {
 	if a.Cluster == nil {
 		return e
 	}
-	if e.Engine, e.unread = a.Cluster.Engine(ctx); e.Name == "" {
+	e.Engine, e.unread = a.Cluster.Engine(ctx)
+	if e.Name == "" {
 		return e
 	}
 
@@ -45,7 +46,8 @@ func (a Agents) readEngine(ctx context.Context) (e secondEngine) {
 
 	e.objects = objects.Text
 	options := workspace.Options{Engine: e.Name}
-	if options.Cluster, e.unread = objects.AsCluster(nil, nil); e.unread == nil {
+	options.Cluster, e.unread = objects.AsCluster(nil, nil)
+	if e.unread == nil {
 		e.cluster, e.unread = readWhole(options)
 	}
 	return e

@@ -43,7 +43,9 @@ func (r Rule) Targets(policies []*types.Policy) (targets []Target) {
 		isOthers := func(pod labels.LabelArray) bool { return !target.Narrowing.Matches(pod) }
 		target.rule.Pods = slices.DeleteFunc(slices.Clone(r.Pods), isOthers)
 		targets = append(targets, target)
-		if r.Pods = slices.DeleteFunc(slices.Clone(r.Pods), target.Narrowing.Matches); len(r.Pods) == 0 {
+
+		r.Pods = slices.DeleteFunc(slices.Clone(r.Pods), target.Narrowing.Matches)
+		if len(r.Pods) == 0 {
 			return targets
 		}
 	}
