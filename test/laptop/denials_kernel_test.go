@@ -223,6 +223,8 @@ func (s *enforced) scanHidesNothing(t *testing.T) {
 	s.Boxes[0].Settle()
 
 	// The denials of earlier steps end when the agent notices that their pods are gone.
+	// The list makes it review those that it has just got back from its copy.
+	s.run(t, 1, listDenials)
 	series := regexp.MustCompile(`(?m)^\S+`)
 	expected := append(series.FindAllString(s.denialMetrics(t, 0), -1), `weir_open_denials{source_namespace="shop"}`)
 
