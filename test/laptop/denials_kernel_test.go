@@ -86,7 +86,7 @@ func (s *enforced) commandsAllowWhatTheyShow(t *testing.T) {
 	wanted, foreign := cache.Addresses[0], s.db.Addresses[0]
 
 	require.False(t, s.reaches(web, wanted))
-	ofEvent := printed.FindString(s.await(t, eventsOf(web), "shop/cache on 80/TCP"))
+	ofEvent := printed.FindString(s.await(t, eventsOf(web)+" | grep shop/cache", "shop/cache on 80/TCP"))
 
 	// These come after the Event, or have no end in the namespace of the list.
 	for _, to := range []netip.Addr{foreign, beyondNode} {
