@@ -221,6 +221,7 @@ func (s scene) restarts() {
 		e, err := s.Agent.Endpoint(s.t.Context(), "pod-name:x/stranger")
 		return err == nil && e.Interface.HostMac == "02:00:00:00:00:99"
 	})
+	s.awaitAddresses()
 	before := s.foreignState()
 	s.stop()
 	s.requireStatus(http.StatusForbidden, s.outside, s.server.Addrs, 8080, "/secret")

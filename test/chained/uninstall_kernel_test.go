@@ -65,6 +65,11 @@ func (n *node) linksWithPrograms() (links []link.Host) {
 	return links
 }
 
+// awaitAddresses waits for the duplicate detection of IPv6, at whose end the kernel adds a route.
+func (n *node) awaitAddresses() {
+	n.Eventually("duplicate detection has ended", func() bool { return !strings.Contains(n.sh("ip address"), "tentative") })
+}
+
 // footprint lists all that Weir might leave on the node.
 func (n *node) footprint() string {
 	return n.sh(`ip -o link; ip -o address; for ip in "ip -4" "ip -6"; do $ip route show table all; $ip rule; done; tc qdisc; nft list ruleset
@@ -92,7 +97,7 @@ func uninstallUnderLoad(t *testing.T, kind network, uninstall func(n *runningNod
 	t.Helper()
 	n := startWithoutWeir(t, kind)
 	idle, load := n.openAllowed(), n.startLoad()
-	n.Eventually("duplicate detection has ended", func() bool { return !strings.Contains(n.sh("ip address"), "tentative") })
+	n.awaitAddresses()
 	before := n.footprint()
 	n.start("--chained-mode=enforce")
 	exchangeAll(t, n.untracked)
