@@ -32,10 +32,10 @@ func TestLivingUnderEnforcement(t *testing.T) {
 	t.Run("a new application learns its rules", s.newApplicationLearns)
 	t.Run("learning opens no link-local address, and ends at Ctrl-C", s.linkLocalStaysClosed)
 	t.Run("learning ends when its terminal closes, and fails if a call stays denied", s.deniedCallFailsLearning)
-	t.Run("a printed command allows only the calls that were printed with it", s.commandsAllowWhatTheyShow)
 	t.Run("learning ends at its deadline without the command and the operator", s.deadlineHolds)
 	t.Run("the history outlives the agent and its disk", s.historyOutlivesDisk)
 	t.Run("a scan causes no flood and hides no denial", s.scanHidesNothing)
+	t.Run("a printed command allows only the calls that were printed with it", s.commandsAllowWhatTheyShow)
 	t.Run("a setting turns the Events off, and a silent node is no all-clear", s.withoutEventsOrAgent)
 	if testmode.Long() { // it builds that release
 		t.Run("an agent of 0.5.0 has its denials listed, and forbids learning", s.withOlderAgent)
