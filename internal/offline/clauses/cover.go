@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"slices"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
 	wtypes "github.com/weirnet/weir/pkg/types"
@@ -151,11 +153,24 @@ func impliesRequirement(given, wanted labels.Requirement) bool {
 	return given.Operator == wanted.Operator && slices.Equal(given.Values, wanted.Values)
 }
 
-// mayOverlap is false only if no pod can match both selectors.
-func mayOverlap(a, b labels.Selector) bool {
-	excludes := func(listing, other labels.Requirement) bool {
-		return listing.Operator == labels.In &&
-			!slices.ContainsFunc(listing.Values, func(value string) bool { return other.Accepts(value, true) })
+// Expression returns a requirement on a pod's labels as a policy has it.
+func Expression(r labels.Requirement) metav1.LabelSelectorRequirement {
+	operators := map[labels.Operator]metav1.LabelSelectorOperator{
+		labels.In:           metav1.LabelSelectorOpIn,
+		labels.NotIn:        metav1.LabelSelectorOpNotIn,
+		labels.Exists:       metav1.LabelSelectorOpExists,
+		labels.DoesNotExist: metav1.LabelSelectorOpDoesNotExist,
+	}
+	return metav1.LabelSelectorRequirement{Key: r.Key, Operator: operators[r.Operator], Values: r.Values}
+}
+
+// MayOverlap is false only if no pod can match both selectors.
+func MayOverlap(a, b labels.Selector) bool {
+	excludes := func(one, other labels.Requirement) bool {
+		if one.Operator == labels.DoesNotExist {
+			return !other.Accepts("", false)
+		}
+		return one.Operator == labels.In && !slices.ContainsFunc(one.Values, func(value string) bool { return other.Accepts(value, true) })
 	}
 
 	for first := range a.All() {

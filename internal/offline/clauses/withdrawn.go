@@ -64,6 +64,6 @@ func (c Clause) deniesByDefault() bool {
 // mayBeIsolated is false if the pods of a lost rule are open anyway.
 func mayBeIsolated(lost Clause, isolating []Clause) bool {
 	return slices.ContainsFunc(isolating, func(c Clause) bool {
-		return c.Direction == lost.Direction && c.Policy.Nodes == lost.Policy.Nodes && mayOverlap(c.Policy.Subject, lost.Policy.Subject)
+		return c.Direction == lost.Direction && c.Policy.Nodes == lost.Policy.Nodes && MayOverlap(c.Policy.Subject, lost.Policy.Subject)
 	})
 }

@@ -99,21 +99,13 @@ func (t Target) Key() string {
 
 // Selector returns that of a new policy, given that of the rule's pods.
 func (t Target) Selector(pods metav1.LabelSelector) metav1.LabelSelector {
-	operators := map[labels.Operator]metav1.LabelSelectorOperator{
-		labels.In:           metav1.LabelSelectorOpIn,
-		labels.NotIn:        metav1.LabelSelectorOpNotIn,
-		labels.Exists:       metav1.LabelSelectorOpExists,
-		labels.DoesNotExist: metav1.LabelSelectorOpDoesNotExist,
-	}
-
 	narrowed := pods.DeepCopy()
 	for r := range t.Narrowing.All() {
 		if r.Operator == labels.In && len(r.Values) == 1 {
 			metav1.AddLabelToSelector(narrowed, r.Key, r.Values[0])
 			continue
 		}
-		expression := metav1.LabelSelectorRequirement{Key: r.Key, Operator: operators[r.Operator], Values: r.Values}
-		narrowed.MatchExpressions = append(narrowed.MatchExpressions, expression)
+		narrowed.MatchExpressions = append(narrowed.MatchExpressions, clauses.Expression(r))
 	}
 	return *narrowed
 }

@@ -1,0 +1,17 @@
+// Package pernamespace recognises the policies of "weir policy suggest --per-namespace", and keeps them away from the
+// pods that the user has closed.
+//
+// Such a policy isolates the ingress of a namespace, or of a group of them. It has two fixed rules, for the pods of
+// its own namespace and for the nodes, and then rules that each name a client's namespace and a port.
+//
+// The policies themselves remember how finely a namespace is protected, so no flag has to be repeated. A namespace is
+// coarse while its policy has the rule for its own pods. Tightening removes all rules but that for the nodes.
+//
+// Allow rules add up, so the policy would open every pod that a policy of the user isolates. Its selector therefore
+// negates one requirement of each such policy. That holds for later pods too, but may leave out some others.
+//
+// # Neighbours
+//
+// Package suggest writes the policies, and package denials adds to them. Lint and package staged report a policy that
+// has come to widen one of the user's.
+package pernamespace
