@@ -665,6 +665,7 @@ components:
         ipv6: {type: boolean}
         policyMode: {type: string, enum: [default, always, never], x-enum-varnames: [ModeDefault, ModeAlways, ModeNever]}
         endsLearning: {type: boolean, description: "The agent drops the policy of `weir policy learn` at its deadline."}
+        outsideClientsAreWorld: {type: boolean, description: "A client of a node port counts as world, also if another node forwards it."}
         defaultPool: {type: string}
         pools: {type: array, items: {$ref: "#/components/schemas/Pool"}}
         gateway: {$ref: "#/components/schemas/Addressing"}

@@ -61,6 +61,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 				NodeName: c.NodeName, ClusterName: c.ClusterName, Socket: c.SocketPath, ConfigFile: c.ConfigFile, IngressPods: ingressPods,
 				RunDir: c.RunDir, StateDir: c.StateDir, CNIConfDir: c.CNIConfDir, BPF: c.BPFRoot, SourceDir: c.SourceDir, Mode: mode,
 				Pool: ipam.DefaultPool, Gateway4: c.pool.gw4, Gateway6: c.pool.gw6, IPv4: ipv4, IPv6: ipv6,
+				OutsideClientsAreWorld: c.cluster.NodePorts || c.cluster.SNATForwarded,
 			},
 			Root: root, SocketGroup: c.SocketGroup, Parallel: c.Requests, DataDir: c.DataDir, Exclusive: c.CNIExclusive, Kubernetes: c.kubernetes.on(), Log: c.log,
 			NodePorts: c.cluster.NodePorts, SNATForwarded: c.cluster.SNATForwarded, Chained: c.chained.On,

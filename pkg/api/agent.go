@@ -40,6 +40,7 @@ type State struct {
 type Settings struct {
 	NodeName, ClusterName             string
 	IngressPods                       string
+	OutsideClientsAreWorld            bool
 	Socket, ConfigFile                string // paths, like those in the next line
 	RunDir, StateDir, CNIConfDir, BPF string
 	SourceDir                         string
@@ -110,7 +111,7 @@ func (a Agent) Config(context.Context) gen.Config {
 		BpffsRoot: s.BPF, ClusterName: s.ClusterName, IngressPods: s.IngressPods, CniConfDir: s.CNIConfDir, ConfigFile: s.ConfigFile,
 		DefaultPool: s.Pool, Gateway: gen.Addressing{Ipv4: addrText(s.Gateway4), Ipv6: addrText(s.Gateway6)}, Ipv4: s.IPv4, Ipv6: s.IPv6,
 		Mtu: a.MTU(), RouteMtu: a.RouteMTU(), NodeName: s.NodeName, PolicyDir: s.SourceDir, PolicyMode: gen.ConfigPolicyMode(s.Mode.String()), Pools: poolModels(a.Pools()),
-		RunDir: s.RunDir, Socket: s.Socket, StateDir: s.StateDir, EndsLearning: true,
+		RunDir: s.RunDir, Socket: s.Socket, StateDir: s.StateDir, EndsLearning: true, OutsideClientsAreWorld: s.OutsideClientsAreWorld,
 	}
 }
 

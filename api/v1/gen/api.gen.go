@@ -479,6 +479,9 @@ type Config struct {
 	// Options Other settings as text.
 	Options map[string]string `json:"options,omitempty,omitzero"`
 
+	// OutsideClientsAreWorld A client of a node port counts as world, also if another node forwards it.
+	OutsideClientsAreWorld bool `json:"outsideClientsAreWorld,omitempty,omitzero"`
+
 	// PolicyDir Watched folder of YAML.
 	PolicyDir  string           `json:"policyDir,omitempty,omitzero"`
 	PolicyMode ConfigPolicyMode `json:"policyMode"`
