@@ -19,6 +19,9 @@ import (
 
 const outputDirFlag = "output-dir"
 
+// maxListedFiles keeps the output of --per-namespace on one screen.
+const maxListedFiles = 3
+
 // outputDirectory is where weir policy suggest writes its files.
 type outputDirectory struct {
 	path     string
@@ -79,10 +82,11 @@ func (a *app) writeSuggestion(dir *outputDirectory, p proposal.Proposal, record 
 		for _, note := range p.Notes {
 			lines = append(lines, "note: "+note)
 		}
+		isBrief := len(p.Coarse) > 0 && len(changes) > maxListedFiles
 		for _, change := range changes {
 			if change.IsDeleted {
 				lines = append(lines, "deleted "+change.Path)
-			} else {
+			} else if !isBrief || change.IsUnlisted {
 				lines = append(lines, "wrote "+change.Path+remarkIfUnlisted(change))
 			}
 		}
@@ -128,6 +132,9 @@ func closingLines(p proposal.Proposal) (lines []string) {
 	if len(p.Retired) > 0 {
 		lines = append(lines, "a group replaces "+spell.Count(len(p.Retired), "policy")+" of single namespaces; in the cluster, those end with their namespaces")
 	}
+	for _, closed := range p.Closes {
+		lines = append(lines, "closes: "+closed)
+	}
 	for _, open := range p.Open {
 		lines = append(lines, "stays open: "+open)
 	}
@@ -148,6 +155,7 @@ func suggestionAsJSON(r suggest.Result) map[string]any {
 		"policies":   policies,
 		"notes":      append([]string{}, r.Notes...),
 		"warnings":   append([]string{}, r.Warnings...),
+		"closes":     append([]string{}, r.Proposal.Closes...),
 		"open":       append([]string{}, r.Proposal.Open...),
 		"superseded": superseded,
 	}

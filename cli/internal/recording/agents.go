@@ -124,8 +124,18 @@ func (a Agents) Recording(ctx context.Context, q Query, allLabels bool, newest N
 		var unread []string
 		in.Cluster, unread, err = a.Cluster.WithConfiguration().Inventory(ctx)
 		in.Warnings = append(in.Warnings, unread...)
+		in.outsideClientsAreWorld = func() bool { return a.outsideClientsAreWorld(ctx) }
 	}
 	return in, err
+}
+
+// outsideClientsAreWorld reports whether every agent of the cluster says that a node port's clients do not count as nodes.
+func (a Agents) outsideClientsAreWorld(ctx context.Context) bool {
+	answers, err := livecluster.AskAgents(ctx, a.Cluster, func(ctx context.Context, agent *client.Client) (gen.Config, error) {
+		return agent.Config(ctx)
+	})
+	mayMasquerade := func(answer livecluster.Answer[gen.Config]) bool { return !answer.Value.OutsideClientsAreWorld }
+	return err == nil && !slices.ContainsFunc(answers, mayMasquerade)
 }
 
 func ofNewestFlows(newest NewestFlows) (Recording, error) {

@@ -97,7 +97,9 @@ func (c Check) judgeRecorded(ctx context.Context, s survey) (Outcome, error) {
 	result.Warnings = append(result.Warnings, denials.Summary(result.Denied, c.Agents.flag())...)
 
 	// This is advice, so its failure does not hide the verdicts.
-	report, err := settled.Judge(check.Record, result.Connections, check.Cluster, suggest.Options{DNS: true, Namespace: c.Namespace})
+	options := suggest.Options{DNS: true, Namespace: c.Namespace}
+	options.Layout.PerNamespace = check.IsCoarse()
+	report, err := settled.Judge(check.Record, result.Connections, check.Cluster, options)
 	if err != nil {
 		result.Warnings = append(result.Warnings, err.Error())
 	}

@@ -25,6 +25,8 @@ type Recording struct {
 
 	engine  otherengine.Engine
 	blocked blocked.Calls // by that engine; Record has them as denied
+
+	outsideClientsAreWorld func() bool // asks the agents; nil: there are none
 }
 
 func ofEvents(events []gen.Event) Recording {

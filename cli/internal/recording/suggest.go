@@ -63,9 +63,7 @@ func (in *Recording) judgeSettled(o suggest.Options) (await func() (settled.Repo
 func (in Recording) Suggest(o suggest.Options) (r suggest.Result, err error) {
 	connections := in.connections(o.Namespace)
 	o.Layout.Engine = in.engine
-	if o.Layout.Grow {
-		o.Layout.Closed = traffic.FindClosed(in.Record.Rows())
-	}
+	o.Layout.Closed = traffic.FindClosed(in.Record.Rows())
 
 	if in.Events == nil {
 		r, err = suggest.FromHistory(connections, in.Cluster, o)
@@ -85,7 +83,7 @@ func (in Recording) Suggest(o suggest.Options) (r suggest.Result, err error) {
 	// A later run adds no rule for what was denied at its last attempt, so that is no fault of the result.
 	var wanted, leftOut []*traffic.Connection
 	for _, c := range connections {
-		isClosed := r.Proposal.HasGrown && o.Layout.Closed.Has(c)
+		isClosed := (r.Proposal.HasGrown || r.Proposal.Coarse != nil) && o.Layout.Closed.Has(c)
 		if c.Passed() && !isClosed {
 			wanted = append(wanted, c)
 		} else {
@@ -98,7 +96,7 @@ func (in Recording) Suggest(o suggest.Options) (r suggest.Result, err error) {
 		return r, err
 	}
 
-	unallowed, err := staged.Unallowed(wanted, r.Objects, in.Cluster)
+	unallowed, err := staged.Unallowed(wanted, withoutRepairsOfUsers(r), in.Cluster)
 	if err != nil {
 		return r, err
 	}
@@ -109,16 +107,37 @@ func (in Recording) Suggest(o suggest.Options) (r suggest.Result, err error) {
 		risks = append(risks, check.UnnamedAddresses(wanted)...)
 	}
 
+	risks = append(risks, in.nodePortWarnings(r.Proposal.AdmitsNodes)...)
+
 	r.Warnings = slices.Concat(warnings.Of(warnings.Unread, in.Warnings...), r.Proposal.Warnings, unallowed, denied, risks).Lines()
 	return r, err
+}
+
+// withoutRepairsOfUsers leaves out the NetworkPolicies of coarse namespaces. They only add to the user's own, so alone
+// they would deny what those allow.
+func withoutRepairsOfUsers(r suggest.Result) []k8s.Object {
+	return slices.DeleteFunc(slices.Clone(r.Objects), func(o k8s.Object) bool {
+		return o.Kind == k8s.KindNetworkPolicy && slices.Contains(r.Proposal.Coarse, o.Namespace)
+	})
+}
+
+// nodePortWarnings names the Services of some namespaces whose outside clients count as nodes.
+func (in *Recording) nodePortWarnings(namespaces []string) (list warnings.List) {
+	for _, namespace := range namespaces {
+		for _, service := range in.Cluster.ForwardedServices(namespace) {
+			list.Add(warnings.NodePortClients, service)
+		}
+	}
+
+	if list != nil && in.outsideClientsAreWorld != nil && in.outsideClientsAreWorld() {
+		return nil
+	}
+	return list
 }
 
 // afterApplying returns the policies that the cluster will have with a suggestion and the rest of its directory.
 func (in *Recording) afterApplying(r suggest.Result, o suggest.Options) simulate.Sketch {
 	after := simulate.Sketch{Cluster: "default"}
-	if in.Cluster == nil {
-		return after
-	}
 
 	isReplaced := map[string]bool{}
 	for _, former := range r.Proposal.Superseded {

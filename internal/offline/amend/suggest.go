@@ -8,11 +8,17 @@ import (
 	"slices"
 	"strings"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	kubeyaml "sigs.k8s.io/yaml"
+
 	"github.com/weirnet/weir/internal/offline/proposal"
 	"github.com/weirnet/weir/internal/offline/yamledit"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
+
+// lastFilePrefix makes a file the last of its directory.
+const lastFilePrefix = "zz-"
 
 // Suggest enters the policies of a suggestion. One that is kept only gets its new rules. Any other replaces its
 // namesake where that stands, so that the difference shows only what has changed.
@@ -68,6 +74,10 @@ func replacedKind(policy proposal.Policy, p proposal.Proposal) types.Resource {
 
 // extendSuggestion takes nil for a policy that has no place.
 func (f *Folder) extendSuggestion(at *place, deployed k8s.Object, policy proposal.Policy) error {
+	if err := f.narrow(at, deployed, policy.Narrowing); err != nil {
+		return err
+	}
+
 	rules, err := policy.AddedRules()
 	if err != nil || len(rules) == 0 {
 		return err
@@ -84,6 +94,31 @@ func (f *Folder) extendSuggestion(at *place, deployed k8s.Object, policy proposa
 	return err
 }
 
+// narrow adds expressions to the selector of a CiliumNetworkPolicy. It takes nil for a policy that has no place.
+func (f *Folder) narrow(at *place, deployed k8s.Object, expressions []metav1.LabelSelectorRequirement) error {
+	for _, e := range expressions {
+		text, err := kubeyaml.Marshal(e)
+		if err != nil {
+			return err
+		}
+		nodes, err := yamledit.Parse(text)
+		if err != nil {
+			return err
+		}
+
+		f.pending = append(f.pending, fmt.Sprintf("# for the matchExpressions of the endpointSelector of %s\n%s", deployed.Placed(), text))
+		if at == nil {
+			return f.refuseToEdit(deployed.Resource)
+		}
+		edited, err := yamledit.Item(at.text, 0, []string{"spec", "endpointSelector", "matchExpressions"}, nodes[0])
+		if err != nil {
+			return f.refuseToEdit(deployed.Resource)
+		}
+		at.text = edited
+	}
+	return nil
+}
+
 // writeSuggestion takes nil for a policy that has no place.
 func (f *Folder) writeSuggestion(at *place, isDeployed bool, policy proposal.Policy) error {
 	text, err := policy.Text()
@@ -91,8 +126,18 @@ func (f *Folder) writeSuggestion(at *place, isDeployed bool, policy proposal.Pol
 		return err
 	}
 	rules := len(policy.Comments[types.Ingress]) + len(policy.Comments[types.Egress])
+	workload := strings.TrimPrefix(policy.Name, proposal.Prefix)
+
+	// kubectl applies the files of a directory in alphabetical order.
+	if policy.ComesLast && !f.isFile && (at == nil || !strings.HasPrefix(filepath.Base(at.file.path), lastFilePrefix)) {
+		workload = lastFilePrefix + workload
+		if at != nil {
+			f.deletePolicy(at)
+			isDeployed = false
+		}
+	}
+
 	if !isDeployed {
-		workload := strings.TrimPrefix(policy.Name, proposal.Prefix)
 		return f.addPolicy(newPolicy{Resource: policy.Resource, workload: workload, text: text, rules: rules, mayWait: true}, nil)
 	}
 

@@ -40,21 +40,21 @@ func (inv *Inventory) Unseen(connections []*traffic.Connection, namespace string
 		case o.schedule != "" && !called[at]:
 			subject := fmt.Sprintf("%s (%q)", at, o.schedule)
 			text := "the CronJob " + subject + " has no connection in the record; if it needs one, wait for its next run"
-			list = append(list, warnings.Warning{Kind: warnings.IdleCronJob, Subject: subject, Text: text})
+			list = append(list, warnings.Warning{Kind: warnings.IdleCronJob, Subject: subject, Text: text, Namespace: at.namespace})
 		case isIdle && !called[at] && !wasCalled[at]:
-			list.Add(warnings.NotRun, at.String())
+			list.AddOf(at.namespace, warnings.NotRun, at.String())
 		case hasPeers[at]:
 		case at.is("StatefulSet") && o.isSingle:
-			list.Add(warnings.SingleReplica, at.String())
+			list.AddOf(at.namespace, warnings.SingleReplica, at.String())
 		case isOperatorsServer && len(members) == 1 && members[0].runs():
-			list.Add(warnings.SingleInstance, at.String())
+			list.AddOf(at.namespace, warnings.SingleInstance, at.String())
 		}
 	}
 
 	for at, o := range inv.owners {
 		// A DaemonSet also calls from the other nodes, where it is no probe.
 		if o.pod.HostNetwork && !at.is("DaemonSet") && at.workload != "Deployment/weir-operator" {
-			list.Add(warnings.HostNetwork, at.String())
+			list.AddOf(at.namespace, warnings.HostNetwork, at.String())
 		}
 	}
 	return list
@@ -85,9 +85,9 @@ func (inv *Inventory) UnseenStarts(connections []*traffic.Connection, namespace 
 		switch {
 		case at.is("Job"), at.is("CronJob"), !hasRun, slices.ContainsFunc(members, isNew):
 		case slices.ContainsFunc(slices.Concat(o.pod.InitContainers, members[0].spec.InitContainers), runsOnce):
-			list.Add(warnings.UnseenInit, at.String())
+			list.AddOf(at.namespace, warnings.UnseenInit, at.String())
 		default:
-			list.Add(warnings.UnseenStart, at.String())
+			list.AddOf(at.namespace, warnings.UnseenStart, at.String())
 		}
 	}
 	return list

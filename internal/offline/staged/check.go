@@ -192,6 +192,7 @@ func (q Check) Run() (Result, error) {
 	r.Warnings = slices.Concat(
 		list,
 		risks,
+		q.widenedPolicies(),
 		q.UnnamedAddresses(passing),
 		warnings.Of(warnings.UnseenLabels, unseenLabels...),
 		warnings.Of(warnings.Lifted, lifted...),

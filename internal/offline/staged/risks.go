@@ -23,12 +23,11 @@ import (
 // Risks warns of what the staged policies may cut although no recorded connection shows it. It does not need InForce.
 func (q Check) Risks(recorded []*traffic.Connection) (warnings.List, error) {
 	denied, err := q.deniedCalls(recorded)
-	return slices.Concat(
-		denied,
-		q.missingNamespaces(),
+	unseen := slices.Concat(
 		q.Cluster.Unseen(recorded, q.Namespace),
 		q.Cluster.UnseenStarts(recorded, q.Namespace, q.Record.Summary(q.Namespace).From, q.StartedAt),
-	), err
+	)
+	return slices.Concat(denied, q.missingNamespaces(), q.forCoarseNamespaces(unseen)), err
 }
 
 func (q Check) covers(namespace string) bool { return q.Namespace == "" || q.Namespace == namespace }
@@ -129,11 +128,12 @@ func (q Check) UnnamedAddresses(recorded []*traffic.Connection) (list warnings.L
 		}
 	}
 
+	isCoarse := q.coarseness()
 	byClient := map[string]map[string]bool{}
 	for _, c := range recorded {
 		// A resolver, a Service's backend and an address of the link are meant to be called by address.
 		isFixed := c.Port == 53 || c.ViaService || c.To.Is(labels.NameKubeAPIServer) || !c.Example.ToAddr.IsGlobalUnicast()
-		if !c.To.Prefix.IsValid() || isFixed || !c.Passed() || !q.mayCallAgain(c) {
+		if !c.To.Prefix.IsValid() || isFixed || !c.Passed() || !q.mayCallAgain(c) || isCoarse(c.From.Namespace()) {
 			continue
 		}
 

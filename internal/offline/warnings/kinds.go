@@ -46,6 +46,8 @@ const (
 	OpenHostPort
 	AnyLookup
 	WidensIsolated
+	WidenedByNamespace
+	NodePortClients
 
 	// A call may fail.
 
@@ -60,6 +62,7 @@ const (
 	GlobalService
 	UnknownBackends
 	UnseenStart
+	UnseenCalls
 	SingleReplica
 	SingleInstance
 	HostNetwork
@@ -110,6 +113,9 @@ var headings = map[Kind]string{
 	AnyLookup:    "these get a rule for all DNS names, although a policy allows only some; remove that rule to keep the limit",
 	WidensIsolated: "policies for a whole namespace also apply to pods that your own policies isolate; " +
 		"if they must not, narrow their selectors",
+	WidenedByNamespace: "the policies of these namespaces also open pods that your own policies isolate; " + WideningAdvice,
+	NodePortClients: "kube-proxy gives the clients of a node port a node's address, so the rule for nodes admits them even without a rule for the world; " +
+		"externalTrafficPolicy: Local prevents that, for these and later Services",
 	Unjudged: "may not be allowed",
 	NothingAllowed: "these policies allow nothing that was recorded, because the connections of their pods were denied or came from their node; " +
 		"if they need more, record again in audit mode",
@@ -124,6 +130,7 @@ var headings = map[Kind]string{
 		"to check a failover, run weir policy lint DIR --peer NAME=DIR with the objects of each cluster",
 	UnseenStart: "these workloads started before the record began, so it lacks what they call only at their start; " +
 		"restart them, and suggest again",
+	UnseenCalls:    "these workloads did not run or start within the record; if they call other namespaces then, let them do so and suggest again",
 	SingleReplica:  "the only replica of a StatefulSet shows no calls between replicas; allow those before you scale up",
 	SingleInstance: "the only pod of an operator's server shows no calls between replicas; allow those before you scale up",
 	HostNetwork: "calls from a node's network to a probed port on the same node are taken for probes, and are cut when a pod moves; " +

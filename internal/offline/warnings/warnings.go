@@ -1,6 +1,7 @@
 package warnings
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -12,6 +13,8 @@ type Warning struct {
 	Subject string // a workload or a call
 	Text    string // a whole sentence, for the only warning of its kind
 	IsGone  bool   // its pods will not come back
+
+	Namespace string // of its workload, if that decides whether it matters
 }
 
 // List has warnings in any order.
@@ -23,6 +26,23 @@ func Of(kind Kind, texts ...string) (list List) {
 		list = append(list, Warning{Kind: kind, Text: text})
 	}
 	return list
+}
+
+// AddOf is Add for a workload of a namespace.
+func (l *List) AddOf(namespace string, kind Kind, subject string) {
+	*l = append(*l, Warning{Kind: kind, Subject: subject, Namespace: namespace})
+}
+
+// WideningAdvice says how to end what Widening reports.
+const WideningAdvice = "weir policy suggest --live --output-dir DIR leaves those pods out, unless they are the whole namespace; then keep only one of the two"
+
+// Widening says that Weir's policy for a namespace adds to one of the user's.
+func Widening(ofNamespace, own fmt.Stringer) Warning {
+	return Warning{
+		Kind:    WidenedByNamespace,
+		Subject: fmt.Sprintf("%s (%s)", ofNamespace, own),
+		Text:    fmt.Sprintf("%s also opens the pods that %s isolates; %s", ofNamespace, own, WideningAdvice),
+	}
 }
 
 // Add appends a warning that its heading explains.

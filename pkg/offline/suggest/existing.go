@@ -31,6 +31,9 @@ func (m *maker) readExisting() {
 			m.rememberEphemeral(o)
 		}
 
+		policies, err := k8s.Translate(o, options)
+		m.coarse.existing = append(m.coarse.existing, policies...)
+
 		o = m.asSuggestionOfGroup(o)
 		m.rememberIgnored(o)
 		if _, selector := inventory.Subject(o); selector != nil && strings.HasPrefix(o.Name, proposal.Prefix) {
@@ -38,7 +41,6 @@ func (m *maker) readExisting() {
 			continue
 		}
 
-		policies, err := k8s.Translate(o, options)
 		if err != nil && (o.Namespace == "" || m.covers(o.Namespace)) {
 			m.note("what %s allows and isolates is not known here; %s explains it", o.Resource, lintCommand(o))
 		}
@@ -86,7 +88,7 @@ func (m *maker) adoptExisting(namespace string, subjects []*subject) {
 
 	var changed []k8s.Object
 	for _, o := range m.suggestedBefore[namespace] {
-		if o.Name == sharedName || o.Name == defaultDenyName {
+		if o.Name == sharedName || o.Name == defaultDenyName || m.isNamespacePolicy(o) {
 			continue
 		}
 
@@ -143,12 +145,13 @@ func (m *maker) listOpen() (lines []string) {
 	var unisolated [2][]string
 	wider := map[string][]string{} // workloads, by the text about a policy
 	for _, w := range m.groups {
-		if !m.covers(w.namespace) || m.isDeleted(w.namespace) {
+		if !m.covers(w.namespace) || m.isDeleted(w.namespace) || m.isCoarse(w.namespace) {
 			continue
 		}
 
 		for _, dir := range directions {
-			if !m.judged[w.id][dir] && !m.deniesByDefault(w.namespace) && m.isolatedBy(w, dir) == nil {
+			byNamespace := m.deniesByDefault(w.namespace) || (dir == types.Ingress && m.coarse.policies[w.namespace].selects(w))
+			if !m.judged[w.id][dir] && !byNamespace && m.isolatedBy(w, dir) == nil {
 				unisolated[dir] = append(unisolated[dir], w.String())
 			}
 		}
@@ -169,7 +172,7 @@ func (m *maker) listOpen() (lines []string) {
 		}
 	}
 
-	lines = append(lines, m.openForNewPods())
+	lines = append(lines, m.openForNewPods()...)
 	lines = append(lines, m.listScrapers()...)
 	lines = append(lines, m.listControllers()...)
 	lines = append(lines, m.listCalico()...)
@@ -184,19 +187,23 @@ func (m *maker) listOpen() (lines []string) {
 }
 
 // openForNewPods says where no policy will isolate a new pod.
-func (m *maker) openForNewPods() string {
+func (m *maker) openForNewPods() []string {
 	all := slices.Sorted(maps.Keys(m.byNamespace))
 	open := slices.DeleteFunc(slices.Clone(all), m.deniesByDefault)
 
 	const advice = "; --default-deny isolates all pods of each namespace"
-	switch len(open) {
-	case len(all):
-		return "pods that no policy selects, such as new ones" + advice
-	case 0:
-		return "namespaces without a policy " + defaultDenyName + ", such as new ones"
+	switch {
+	case m.coarse.isUsed || len(m.coarse.policies) > 0:
+		return m.openBesideNamespacePolicies(open)
+	case len(open) == len(all):
+		return []string{"pods that no policy selects, such as new ones" + advice}
+	case len(open) == 0:
+		return []string{"namespaces without a policy " + defaultDenyName + ", such as new ones"}
 	}
-	return "pods that no policy selects, such as new ones, in new namespaces and in " + some(open, 30) + advice
+	return []string{"pods that no policy selects, such as new ones, in new namespaces and in " + some(open, 30) + advice}
 }
+
+const podsOfNamespace = "all pods of the namespace"
 
 // strangersOf names the peers that a rule allows without asking who they are, or returns "".
 func (m *maker) strangersOf(r types.Rule, namespace string) (peers string) {
@@ -220,7 +227,7 @@ func (m *maker) strangersOf(r types.Rule, namespace string) (peers string) {
 		case p.Labels != nil && p.Labels.Matches(podOf("another "+namespace)):
 			peers = cmp.Or(peers, "all pods")
 		case p.Labels != nil && p.Labels.Matches(podOf(namespace)):
-			peers = cmp.Or(peers, "all pods of the namespace")
+			peers = cmp.Or(peers, podsOfNamespace)
 		}
 	}
 	return peers

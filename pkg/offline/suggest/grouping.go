@@ -7,6 +7,8 @@ import (
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
+const groupingNote = "only calls from and to the grouped namespaces get new rules; for the others, suggest again without --group-namespaces"
+
 // isGivenGroup is false for a group that only earlier suggestions name.
 func (m *maker) isGivenGroup(namespace string) bool {
 	return slices.ContainsFunc(m.opts.Layout.Groups, func(g nsgroup.Group) bool { return g.Name() == namespace })
@@ -21,7 +23,7 @@ func (m *maker) isBesideGrouping(namespace string) bool {
 // allowCallsOfGroups adds the rules for the calls between a namespace and the given groups, and for those of
 // workloads whose label it is asked to ignore. Only the wider selectors of these isolate further pods.
 func (m *maker) allowCallsOfGroups(namespace string) error {
-	m.note("only calls from and to the grouped namespaces get new rules; for the others, suggest again without --group-namespaces")
+	m.note(groupingNote)
 
 	var subjects []*subject
 	for _, w := range m.byNamespace[namespace] {

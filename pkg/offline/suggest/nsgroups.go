@@ -11,6 +11,7 @@ import (
 	"github.com/weirnet/weir/internal/offline/clauses"
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/nsgroup"
+	"github.com/weirnet/weir/internal/offline/pernamespace"
 	"github.com/weirnet/weir/internal/offline/proposal"
 	"github.com/weirnet/weir/internal/offline/warnings"
 	"github.com/weirnet/weir/pkg/labels"
@@ -231,6 +232,10 @@ func (m *maker) finishGroups() error {
 
 // openInGroup says what the members can reach in each other. No policy can select the pods of its subject's own namespace.
 func (m *maker) openInGroup(name string, policies []*types.Policy) string {
+	if m.isCoarse(name) {
+		return fmt.Sprintf("all calls between the namespaces with the label %s; each namespace that gets it has their rights", m.nsGroups.byName[name])
+	}
+
 	var calls []string
 	for _, c := range clauses.Of(policies...) {
 		if !c.Allows() || c.Direction != types.Ingress || c.Peer == nil || c.Peer.Labels == nil {
@@ -258,7 +263,7 @@ func (m *maker) openInGroup(name string, policies []*types.Policy) string {
 
 // noteIfGroup says that the rules of a subject for a peer in another group hold for all namespaces of that group.
 func (m *maker) noteIfGroup(s subject, dir types.Direction, peer *end) {
-	if group, isGroup := m.nsGroups.byName[peer.namespace]; isGroup && peer.namespace != s.namespace {
+	if group, isGroup := m.nsGroups.byName[peer.namespace]; isGroup && peer.namespace != s.namespace && !m.isCoarse(s.namespace) {
 		m.note("the %s of %s has rules for pods of all namespaces with the label %s, also of future ones", dir, s.workload, group)
 	}
 }
@@ -302,6 +307,9 @@ func (m *maker) retireFormer(policies []*types.Policy) {
 		lost := ofGroups.Uncovered(clauses.Of(k.before))
 		if len(lost) == 0 || !m.opts.Layout.Grow {
 			p.Retired = append(p.Retired, former.Resource)
+			if pernamespace.IsCoarse(k.before) && !m.isCoarse(m.nsGroups.ofMember[former.Namespace]) { // it would keep the member wide open
+				p.Superseded = append(p.Superseded, former.Resource)
+			}
 			continue
 		}
 
