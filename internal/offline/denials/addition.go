@@ -19,7 +19,7 @@ import (
 	"github.com/weirnet/weir/pkg/spell"
 )
 
-// Addition is one rule for the pods of a workload.
+// Addition is one rule for the pods of a workload, or for those of a coarse namespace.
 type Addition struct {
 	Namespace string
 	Name      string // of the workload; it is valid in the names of objects and files
@@ -35,7 +35,8 @@ type Addition struct {
 	group         nsgroup.Group // zero: it is for one namespace
 	pod           knownPod
 	neighbours    []knownPod
-	ignored       []string // the label keys that the user has left out of the selector
+	ignored       []string      // the label keys that the user has left out of the selector
+	holder        *types.Policy // of the namespace, if the rule is for all its pods
 }
 
 // rule is a member of ingress or egress, as JSON.
@@ -70,7 +71,8 @@ func (p *planner) rulesFor(row *history.Row, direction types.Direction) ([]Addit
 		c.From = &history.End{Labels: row.From.Labels, Forwarded: true, Anonymous: true}
 	}
 
-	name, forms, err := p.adder.Allow(c, direction)
+	holder := p.namespacePolicyFor(row, direction)
+	name, forms, err := p.formsOf(c, direction, holder)
 	if err != nil {
 		return nil, err
 	}
@@ -87,6 +89,9 @@ func (p *planner) rulesFor(row *history.Row, direction types.Direction) ([]Addit
 	}
 	template.Name = objectName(name)
 	template.selector = specs[0].EndpointSelector
+	if holder != nil {
+		template = p.forNamespace(template, c, holder)
+	}
 
 	rules := specs[0].rules(direction)
 	var all []Addition
@@ -139,17 +144,10 @@ func (p *planner) additionFor(c *traffic.Connection, direction types.Direction, 
 		peer = from
 	}
 
-	origin := "added after a denial"
-	if p.isLearning {
-		origin = "seen while learning"
-	} else if p.configured != nil {
-		origin = "configured in " + spell.Printable(cmp.Or(p.configured[c.Key].Place, p.workload.String()))
-	}
-
 	a = Addition{
 		Namespace:  owner.Namespace,
 		Direction:  direction,
-		Comment:    spell.Printable(peer) + ", " + origin,
+		Comment:    spell.Printable(peer) + ", " + p.originOf(c),
 		subject:    policies[0].Subject,
 		pod:        knownPod{workload: owner},
 		neighbours: p.pods,
@@ -158,6 +156,17 @@ func (p *planner) additionFor(c *traffic.Connection, direction types.Direction, 
 	a.group, _ = nsgroup.Of(policies[0])
 	a.pod.labels, err = labels.ParseArray(end.Labels...)
 	return a, err
+}
+
+// originOf says why a connection gets a rule.
+func (p *planner) originOf(c *traffic.Connection) string {
+	switch {
+	case p.isLearning:
+		return "seen while learning"
+	case p.configured != nil:
+		return "configured in " + spell.Printable(cmp.Or(p.configured[c.Key].Place, p.workload.String()))
+	}
+	return "added after a denial"
 }
 
 // spec has the fields of both kinds of policy that additions need.

@@ -10,6 +10,7 @@ import (
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/mesh/podname"
 	"github.com/weirnet/weir/internal/offline/nsgroup"
+	"github.com/weirnet/weir/internal/offline/pernamespace"
 	"github.com/weirnet/weir/internal/offline/selectors"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/labels"
@@ -111,6 +112,10 @@ func (l *learner) isWanted(r *history.Row) bool {
 // isolation returns the additions that close the learner's open directions. A policy of its own that leaves egress open
 // is a decision, and stays. Ingress has been closed since learning began.
 func (l *learner) isolation() (additions []Addition) {
+	if l.isInCoarseNamespace() {
+		return nil
+	}
+
 	hasOwnPolicy := slices.ContainsFunc(l.Policies.Policies, func(p *types.Policy) bool { return p.IsolatesIngress && l.own.BelongsIn(p) })
 
 	for _, direction := range directions {
@@ -123,8 +128,18 @@ func (l *learner) isolation() (additions []Addition) {
 	return additions
 }
 
+// isInCoarseNamespace reports whether the user protects the learner's namespace as a whole.
+func (l *learner) isInCoarseNamespace() bool {
+	place := l.own.Namespace
+	if l.own.IsClusterwide() {
+		place = l.own.group.Name()
+	}
+	return pernamespace.LevelsOf(l.Policies.Policies)[place] == pernamespace.Coarse
+}
+
 // Learn is Plan for all calls since a time, whatever their outcome was. The policies must be complete, and lack the
-// opening. A workload that is not isolated gets a policy of its own, as soon as it has a call.
+// opening. A workload that is not isolated gets a policy of its own, as soon as it has a call, unless its
+// namespace is coarse.
 func (q Request) Learn() (Plan, error) {
 	l, err := q.newLearner()
 	if err != nil {
@@ -153,7 +168,7 @@ func (q Request) Learn() (Plan, error) {
 	return plan, err
 }
 
-// sortCalls returns the wanted calls, and the other recent ones to the learner that were denied.
+// sortCalls returns the wanted calls, and the other recent ones that were denied: to the learner, or from its namespace.
 func (l *learner) sortCalls() (wanted, others []denial, err error) {
 	var recent, earlier []*traffic.Connection
 	for _, c := range l.all {
@@ -164,6 +179,8 @@ func (l *learner) sortCalls() (wanted, others []denial, err error) {
 		case l.isWanted(&c.Row) && c.Passed():
 			earlier = append(earlier, c)
 		case l.isToLearner(&c.Row) && isRecent && !c.From.Is(labels.NameHost):
+			others = append(others, denial{Connection: c})
+		case c.From.Namespace() == l.workload.Namespace && isRecent && l.wasDeniedLast(denial{Connection: c}):
 			others = append(others, denial{Connection: c})
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/weirnet/weir/internal/offline/nsgroup"
+	"github.com/weirnet/weir/internal/offline/pernamespace"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/spell"
@@ -74,7 +75,11 @@ func (p *planner) noteIfOpen(d denial) {
 	isolates := func(policy *types.Policy) bool {
 		return policy.Selects(pod) && (policy.IsolatesIngress || policy.IsolatesEgress)
 	}
-	if !slices.ContainsFunc(p.Policies.Policies, isolates) {
+	switch {
+	case slices.ContainsFunc(p.Policies.Policies, isolates):
+	case slices.ContainsFunc(p.Policies.Policies, pernamespace.IsCoarse):
+		p.note("%s stays open, because no policy isolates it; a whole suggestion closes its namespace", p.workload)
+	default:
 		p.note("%s stays open, because no policy isolates it; a whole suggestion or learning gives it one", p.workload)
 	}
 }
