@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/mesh/podname"
+	"github.com/weirnet/weir/internal/offline/pernamespace"
 	"github.com/weirnet/weir/internal/offline/proposal"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/labels"
@@ -132,7 +133,8 @@ func (r *Recording) cautionFor(p *part, parts []*part, j *judge) string {
 		cautions = append(cautions, "the record has no pod that its policy selects")
 	}
 
-	isolates := p.policy.Isolates(p.direction)
+	isFixed := func(r types.Rule) bool { return pernamespace.IsFixedRule(p.policy, r) }
+	isolates := p.policy.Isolates(p.direction) && !slices.ContainsFunc(p.policy.Rules, isFixed)
 	if isolates && !slices.ContainsFunc(parts, func(o *part) bool { return o.used && o.policy == p.policy && o.direction == p.direction }) {
 		cautions = append(cautions, fmt.Sprintf("keep the policy's isolation of %s, or the pods may become open", p.direction))
 	}
@@ -154,7 +156,7 @@ func splitRules(policies []*types.Policy) (split []*types.Policy, parts []*part)
 				continue // a deny, or the empty rule that only isolates
 			}
 
-			if isSuggestedDNS(p, rule) {
+			if isSuggestedDNS(p, rule) || pernamespace.IsFixedRule(p, rule) {
 				continue
 			}
 
