@@ -61,6 +61,7 @@ var (
 	clientAddress  = Code{"WL308", "client-address", "A rule admits outside clients by address, but nodes replace the addresses of a Service's clients."}
 	broadRule      = Code{"WL309", "broad-rule", "A rule allows so much that narrower rules of other policies have no effect."}
 	serviceDetour  = Code{"WL310", "service-detour", "A call gets another verdict through a load balancer or DNS cache than the rule suggests."}
+	widensIsolated = Code{"WL311", "widens-isolated", "The suggested policy of a namespace also opens pods that another policy isolates."}
 
 	OpenToWorld   = Code{"WL401", "open-to-world", "A rule lets the whole internet in, on every port or to every pod of a namespace."}
 	OpenToOutside = Code{"WL402", "open-to-outside", "A rule allows connections from or to a range of public addresses."}
@@ -120,7 +121,7 @@ func Codes() []Code {
 		EmptyRuleList, EmptyPeers, EmptyElement, EmptyIsAll, NoPolicyTypes, TypesIgnore, PortIsTCP, NotOutside, DenyOnly,
 		CIDROfPods, ExceptIsNoDeny, NothingLeft, Contradiction, HostBits, MisleadingForm, EntityIngress, BlockOfPods, strayDash, notEnforced, everyNamespace, oneFamily, sharedAddress, serviceAnywhere,
 		NoNamespace, NoSubject, NoPeer, OtherNamespace, UnknownPort, HostNetworkOnly, NoReference, NoNamespaceObject, HostNetworkPeer, servicePort, nearNamespace, unknownCluster,
-		Overridden, Shadowed, RedundantPeer, oneEnd, denyMissesPeer, unevenService, serviceAddress, clientAddress, broadRule, serviceDetour,
+		Overridden, Shadowed, RedundantPeer, oneEnd, denyMissesPeer, unevenService, serviceAddress, clientAddress, broadRule, serviceDetour, widensIsolated,
 		OpenToWorld, OpenToOutside, ReleaseLabel, IdentityCost,
 		ParserConflict, L7Opened, NameWithoutDNS, DNSBypass, NeverMatches, HostWithoutPort, ServerNameUnchecked, QUICBypass, SearchDomains, startTLS,
 		LocksOutSSH, LocksOutAPIServer, locksOutSpeakers,

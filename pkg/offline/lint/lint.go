@@ -118,6 +118,7 @@ func newLinter(w World, objects []k8s.Object, opts k8s.Options, most int) *linte
 		l.openFamily(p)
 		l.sharedEgressAddress(p)
 	}
+	l.widenedPolicies()
 	l.servicePorts()
 	l.frontends()
 	l.otherEnds()
