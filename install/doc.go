@@ -2,7 +2,8 @@
 //
 // # What
 //
-// chart/ is the Helm chart. weir.yaml is the chart with its default values, for kubectl. image.sh packs the image ("make image").
+// chart/ is the Helm chart. weir.yaml is the chart with its default values, for kubectl. allow-all.yaml is the emergency switch.
+// image.sh packs the image ("make image").
 // package.sh packs the Debian or RPM package from nfpm.yaml and debian/ ("make package"), and release.sh all files
 // of a release ("make release"), from the clean tree of source.sh and the Debian files of pinned.sh. oci/ writes the archives of both images.
 // licenses.sh collects the licences for all of them. publish.sh pushes a release to a registry ("make publish"), and site.sh builds the manual ("make docs").

@@ -444,6 +444,8 @@ webhooks:
   failurePolicy: Ignore # the agents check every policy again
   timeoutSeconds: 2
   sideEffects: None
+  matchConditions: # the emergency switch must not wait for an operator
+  - {name: not-the-switch, expression: "request.kind.kind != 'CiliumClusterwideNetworkPolicy' || object.metadata.?name.orValue('') != 'weir-allow-all'"}
   rules:
   - {operations: [CREATE, UPDATE], scope: "*", apiVersions: ["*"], apiGroups: [cilium.io], resources: [ciliumnetworkpolicies, ciliumclusterwidenetworkpolicies, ciliumcidrgroups]}
   - {operations: [CREATE, UPDATE], scope: "*", apiVersions: ["*"], apiGroups: [networking.k8s.io], resources: [networkpolicies]}

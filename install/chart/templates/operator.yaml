@@ -130,6 +130,8 @@ webhooks:
   failurePolicy: {{ $operator.webhookFailurePolicy | default "Ignore" }} # the agents check every policy again
   timeoutSeconds: 2
   sideEffects: None
+  matchConditions: # the emergency switch must not wait for an operator
+  - {name: not-the-switch, expression: "request.kind.kind != 'CiliumClusterwideNetworkPolicy' || object.metadata.?name.orValue('') != 'weir-allow-all'"}
   rules:
   {{- range $group, $kinds := include "weir.policies" . | fromYaml }}
   - {operations: [CREATE, UPDATE], scope: "*", apiVersions: ["*"], apiGroups: [{{ $group }}], resources: [{{ join ", " $kinds }}]}
