@@ -35,6 +35,8 @@
 // An egress rule that allows all backends of a Service gets a copy for each address that stands for that
 // Service (standins.go). The copies exist only in a SelectorPolicy, and have the key of their rule.
 //
+// The emergency switch takes the place of a default deny (allowall.go).
+//
 // An unknown pod and a forwarded outside client each stand for many possible peers. They pass only
 // where all of those would.
 //

@@ -65,9 +65,9 @@ func (d *DirectionPolicy) AllowsLookup(names ...string) bool {
 	})
 }
 
-// unproxiedEntry returns the line that replaces a redirect by the rules, if there is one.
+// unproxiedEntry returns the line that replaces a redirect by the rules, and its cause; nil: there is none.
 // The rules are those of a set, strongest first; id is the peer.
-func (d *DirectionPolicy) unproxiedEntry(x *Index, id identity.NumericIdentity, rules []*ResolvedRule) (types.Entry, bool) {
+func (d *DirectionPolicy) unproxiedEntry(x *Index, id identity.NumericIdentity, rules []*ResolvedRule) (types.Entry, *Default) {
 	some := func(f func(*ResolvedRule) bool) bool {
 		return slices.ContainsFunc(rules, func(r *ResolvedRule) bool { return r.L7 != nil && f(r) })
 	}
@@ -79,13 +79,13 @@ func (d *DirectionPolicy) unproxiedEntry(x *Index, id identity.NumericIdentity, 
 	case some(func(r *ResolvedRule) bool { return r.L7.Parser != first.L7.Parser }):
 		by = d.Conflict
 	default:
-		return types.Entry{}, false
+		return types.Entry{}, nil
 	}
 	e := types.Entry{Precedence: first.Precedence, Rule: by.ID, Verdict: by.Verdict} // rank 0 beats the rules
 	if d.Conflict != nil {                                                           // also for the bypass, which a conflict of rules for anybody must not beat
 		e.Precedence = e.Precedence.WithClass(types.ClassConflict)
 	}
-	return e, true
+	return e, by
 }
 
 // inOwnPlane gives a bypass its usual class back, so that narrower rules which name the node still count.
@@ -102,15 +102,12 @@ func (d *DirectionPolicy) withUnproxied(x *Index, id identity.NumericIdentity, m
 	if rules == nil {
 		return matches
 	}
-	e, ok := d.unproxiedEntry(x, id, rules)
-	if !ok {
+	e, by := d.unproxiedEntry(x, id, rules)
+	if by == nil {
 		return matches
 	}
-	m := Match{Ref: d.Unproxied.Ref, Entry: e, Key: matches[0].Key}
-	if e.Verdict == types.Deny {
-		m.Ref = d.Conflict.Ref
-	}
-	return slices.Insert(slices.DeleteFunc(matches, func(o Match) bool { return o.Ref.Kind == m.Ref.Kind }), 0, m)
+	m := Match{Ref: by.Ref, Entry: e, Key: matches[0].Key}
+	return slices.Insert(slices.DeleteFunc(matches, func(o Match) bool { return o.Ref.Compare(m.Ref) == 0 }), 0, m)
 }
 
 // Proxied returns the rules by which the proxy judges the requests of a connection, strongest
@@ -260,8 +257,8 @@ func (b *builder) redirects(d *DirectionPolicy, v view) {
 			if rules[0].L7 == nil {
 				continue
 			}
-			e, direct := d.unproxiedEntry(b.index, id, rules)
-			if !direct {
+			e, by := d.unproxiedEntry(b.index, id, rules)
+			if by == nil {
 				e = b.redirect(d, rules, entries)
 			}
 			b.put(g.port.key(id, v), e)

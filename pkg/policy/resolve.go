@@ -89,6 +89,7 @@ type DirectionPolicy struct {
 
 	precautions []Match // of the rules that may stop an unidentified peer
 	hasDNSRule  bool
+	hasSwitch   bool // see applySwitch
 }
 
 // SelectorPolicy is the policy of a subject, independent of the existing identities.
@@ -175,6 +176,11 @@ func (d *DirectionPolicy) finish(dir types.Direction, s Subject, mode types.Mode
 	slices.SortFunc(d.Isolating, types.Resource.Compare)
 	d.Isolating = slices.CompactFunc(d.Isolating, func(a, b types.Resource) bool { return a.Compare(b) == 0 })
 	tiered := d.addTierRules(dir, calico)
+	if !tiered && !types.IsNode(s.Labels) {
+		if allow := d.takeSwitch(numberOf); allow != nil {
+			defer d.applySwitch(allow) // all else is resolved as without it
+		}
+	}
 	if len(d.Isolating) > 0 && !tiered { // in this case TierNormal always decides
 		d.Rules = slices.DeleteFunc(d.Rules, func(r ResolvedRule) bool { return r.Tier > types.TierNormal })
 	}

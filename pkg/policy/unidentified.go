@@ -169,7 +169,8 @@ func (d *DirectionPolicy) addUnidentified(u unidentified) {
 		if c == coversAll && !r.anybody() {
 			r.planes = append(slices.Clip(r.planes), u.plane)
 		}
-		if (r.Verdict == types.Allow && r.L7 == nil) || !u.mayMatch(r) {
+		stopsNothing := r.Verdict == types.Allow && (r.L7 == nil || d.hasSwitch)
+		if stopsNothing || !u.mayMatch(r) {
 			continue
 		}
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/internal/allowall"
 	"github.com/weirnet/weir/internal/identity/peerkind"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
@@ -67,7 +68,8 @@ func (s server) levelFor(p *policy.SelectorPolicy, settings wire.DNSConfig) (bes
 			continue
 		}
 		for _, m := range matches {
-			if m.Ref.Kind == types.KindPolicy && m.Entry.Verdict == types.Allow && !m.Skipped {
+			isRule := m.Ref.Kind == types.KindPolicy && !allowall.Is(m.Ref.Resource) // the switch vouches for no server
+			if isRule && m.Entry.Verdict == types.Allow && !m.Skipped {
 				best = max(best, min(limitOf(m.Ref, settings), s.levelOfRule(&p.Egress.Rules[m.Entry.Rank-1].Rule, ofCluster)))
 			}
 		}
