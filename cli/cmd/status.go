@@ -56,6 +56,7 @@ func (a *app) status() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			live.noteEngineBesideSwitch(c.Context(), nodes)
 			return a.showStatusOfNodes(nodes, all)
 		}}
 	c.Flags().BoolVar(&allNodes, "all-nodes", false, "ask the agents of all nodes, as --live does")

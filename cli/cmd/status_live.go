@@ -60,6 +60,36 @@ func (l *liveCluster) statuses(ctx context.Context) ([]remote.NodeStatus, error)
 	return nodes, calls.Wait()
 }
 
+// noteEngineBesideSwitch adds the plugin that the emergency switch does not stop to the agents' warnings of it.
+// Only the API server knows that plugin.
+func (l *liveCluster) noteEngineBesideSwitch(ctx context.Context, nodes []remote.NodeStatus) {
+	var warnings []*gen.Component
+	for _, n := range nodes {
+		if n.Status == nil {
+			continue
+		}
+		if i := slices.IndexFunc(n.Status.Components, func(c gen.Component) bool { return c.Name == "allow-all" }); i >= 0 {
+			warnings = append(warnings, &n.Status.Components[i])
+		}
+	}
+	if warnings == nil {
+		return
+	}
+
+	engine, _ := l.cluster().Engine(ctx) // after an error, there may be one
+	if engine.IsAbsent {
+		return
+	}
+
+	note := "; your CNI plugin may still enforce NetworkPolicies"
+	if engine.Name != "" {
+		note = "; " + engine.Name + " still enforces NetworkPolicies"
+	}
+	for _, w := range warnings {
+		w.Message += note
+	}
+}
+
 // nodeNames returns all nodes, or only those with an agent if the user may not list nodes.
 func (l *liveCluster) nodeNames(ctx context.Context, kube *kubeclient.Client, pods kubeclient.Installation) ([]string, error) {
 	names, err := kube.Nodes(ctx)

@@ -43,6 +43,7 @@ const buildPatience = 5 * time.Second
 
 // Codes of the warnings that are made here.
 const (
+	codeAllowAll    = "allow-all" // weir status --live reads it
 	codeAudit       = "audit"
 	codeBandwidth   = "bandwidth"
 	codeConnections = "connections"
@@ -157,6 +158,8 @@ func (c *Conditions) look(walk bool) {
 	}
 	w.Replace(codePortNames, portWarnings(c.unknownPorts(rows), c.SourceDir)...)
 	w.Replace(codeParsers, c.ports.conflicts...)
+	_, policies := c.Policies.Policies()
+	w.Replace(codeAllowAll, switchWarnings(policies)...)
 	if c.OutdatedProxy != nil {
 		w.Replace(codeOldProxy, c.OutdatedProxy()...)
 	}

@@ -45,6 +45,9 @@
     - code: audit
       cause: A pod is in audit mode, so its policies drop nothing.
       next: Run the command in the warning.
+    - code: allow-all
+      cause: The [emergency switch](enforcement.md#switch-enforcement-off-in-an-emergency) is on.
+      next: Run the command in the warning.
     - code: enforcement
       cause: A pod has a weaker [mode](policy.md#modes) than its node.
       next: Run the command in the warning.
