@@ -77,6 +77,8 @@ func denialLines(open recording.OpenDenials) (lines []string) {
 				d.From, d.To, strings.TrimSpace(d.Port+" "+d.Request), strings.Join(d.At, " and "), age(open.Coverage.Until.Sub(d.Last)))
 			if d.Engine != "" {
 				line += ", blocked by " + d.Engine
+			} else if d.BySwitch {
+				line += ", passed only by the emergency switch"
 			}
 			if d.Unreviewed {
 				line += " (not judged again, so it may be allowed by now)"

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/internal/allowall"
 	"github.com/weirnet/weir/internal/mesh/podname"
 	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/identity"
@@ -75,6 +76,18 @@ func EndOf(p *gen.EventPeer, seen time.Time, selected func(key string) bool) *En
 // IsOfPolicy reports whether events with a reason can have rows.
 func IsOfPolicy(r drop.Reason) bool { return r == drop.Forwarded || slices.Contains(policyReasons, r) }
 
+// OutcomeOf returns the outcome of an event. What only the emergency switch has allowed counts as denied, because
+// the user's policies deny it.
+func OutcomeOf(e *gen.Event) string {
+	switch {
+	case e.Type == gen.EventAudit || e.Outcome == string(gen.EventAudit):
+		return Audited
+	case e.Verdict != gen.VerdictAllow || allowall.IsRuleText(e.Rule.Text):
+		return Denied
+	}
+	return Allowed
+}
+
 // RowOf returns the row of a verdict or a request; false for other events. See EndOf for selected.
 func RowOf(e *gen.Event, selected func(key string) bool) (Row, bool) {
 	protocol, errProtocol := types.ParseProto(e.Proto)
@@ -99,7 +112,7 @@ func RowOf(e *gen.Event, selected func(key string) bool) (Row, bool) {
 			Protocol: protocol,
 			Port:     e.Destination.Port,
 			Ingress:  e.Direction == gen.DirectionIngress,
-			Outcome:  Allowed,
+			Outcome:  OutcomeOf(e),
 		},
 		First:      e.Time,
 		Last:       e.Time,
@@ -118,11 +131,6 @@ func RowOf(e *gen.Event, selected func(key string) bool) (Row, bool) {
 
 	if protocol.IsICMP() {
 		r.Port = uint16(e.IcmpType)
-	}
-	if e.Type == gen.EventAudit || e.Outcome == string(gen.EventAudit) {
-		r.Outcome = Audited
-	} else if e.Verdict != gen.VerdictAllow {
-		r.Outcome = Denied
 	}
 
 	switch q := e.L7; {

@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/weirnet/weir/internal/allowall"
 	"github.com/weirnet/weir/internal/learning"
 )
 
@@ -13,11 +14,18 @@ var (
 	defaultDeny = regexp.MustCompile(`^default deny`)
 )
 
-// IsPolicyRule reports whether the rule of an example is one that a policy spells out.
-func IsPolicyRule(rule string) bool { return policyRule.MatchString(rule) }
+// IsPolicyRule reports whether the rule of an example is one that a policy spells out, other than the emergency switch.
+func IsPolicyRule(rule string) bool {
+	return policyRule.MatchString(rule) && !allowall.IsRuleText(rule)
+}
 
-// IsDefaultDeny reports whether the rule of an example is the default of an isolated pod.
-func IsDefaultDeny(rule string) bool { return defaultDeny.MatchString(rule) }
+// IsDefaultDeny reports whether the rule of an example is the default of an isolated pod, or the emergency switch in its place.
+func IsDefaultDeny(rule string) bool {
+	return defaultDeny.MatchString(rule) || allowall.IsRuleText(rule)
+}
+
+// BySwitch reports whether the last attempt of a denied row has passed its end by the emergency switch.
+func (r *Row) BySwitch() bool { return r.Outcome == Denied && allowall.IsRuleText(r.Example.Rule) }
 
 // IsLearningRule reports whether the rule of an example belongs to the policy of "weir policy learn".
 func IsLearningRule(rule string) bool {

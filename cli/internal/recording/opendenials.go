@@ -20,6 +20,8 @@ type OpenDenial struct {
 	Last    time.Time `json:"last"`
 	Command string    `json:"command,omitempty"` // writes its rules
 	Engine  string    `json:"engine,omitempty"`  // the other plugin that blocks it
+	// BySwitch says that its last attempt has passed, but only by the emergency switch.
+	BySwitch bool `json:"bySwitch,omitempty"`
 	// Unreviewed says that no agent has judged it again, so it may be allowed by now.
 	Unreviewed bool `json:"unreviewed,omitempty"`
 
@@ -134,6 +136,7 @@ func openDenialOf(rows []*history.Row, source string) OpenDenial {
 		Command:    newest.AllowCommand(source, newest.CallName()),
 		source:     source,
 		Unreviewed: !slices.ContainsFunc(rows, func(r *history.Row) bool { return r.Review != "" }),
+		BySwitch:   newest.BySwitch(),
 		newest:     newest,
 	}
 	d.From, d.To = newest.Names()

@@ -61,5 +61,8 @@ func describeCall(r *history.Row) string {
 	if q := r.Request; q.Protocol != "" {
 		text += " (" + strings.TrimSpace(cmp.Or(q.Method, q.Protocol)+" "+q.Name) + ")"
 	}
+	if r.BySwitch() {
+		text += " (let through by the emergency switch)"
+	}
 	return spell.Printable(text)
 }

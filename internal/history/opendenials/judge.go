@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/internal/allowall"
 	"github.com/weirnet/weir/internal/chained"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/why/rejudge"
@@ -91,7 +92,7 @@ func (j Judge) review(row *history.Row, event gen.Event, isCurrent bool) history
 		return history.ReviewAllowed
 	case rejudge.IsDenyRule(judgement), rejudge.IsDenyRule(otherEnd) && !row.Widened():
 		return history.ReviewDenyRule
-	case judgement.Verdict != types.Allow, isPartial && isCurrent:
+	case judgement.Verdict != types.Allow, allowall.Is(judgement.Decider().Resource), isPartial && isCurrent:
 		return history.ReviewOpen
 	}
 	return history.ReviewAllowed

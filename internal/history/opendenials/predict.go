@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirnet/weir/internal/allowall"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -98,7 +99,12 @@ func (j Judge) Predict(row *history.Row) string {
 
 	answer := result.Answers[0]
 	ingress := answer.Explanation.Ingress
-	if answer.To.Predicted == "" || ingress.Verdict == types.Allow || !slices.ContainsFunc(ingress.Isolating, otherengine.IsNetworkPolicy) {
+	switch {
+	case answer.To.Predicted == "" || !slices.ContainsFunc(ingress.Isolating, otherengine.IsNetworkPolicy):
+		return ""
+	case allowall.Is(ingress.Decider().Resource): // the other engine does not know the switch
+		return types.RuleRef{Kind: types.KindDefaultDeny, Isolated: ingress.Isolating}.String()
+	case ingress.Verdict == types.Allow:
 		return ""
 	}
 	return ingress.Decider().String()

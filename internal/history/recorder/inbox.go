@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weirnet/weir/internal/allowall"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/pkg/flow"
 	"github.com/weirnet/weir/pkg/wait"
@@ -117,7 +118,10 @@ func note[K comparable](in *inbox, known map[K]*sighting, key K, f *flow.Flow) {
 	}
 }
 
-func isDenial(f *flow.Flow) bool { return f.Outcome() == "dropped" }
+// isDenial reports whether the row of a flow will be a denial; see history.OutcomeOf.
+func isDenial(f *flow.Flow) bool {
+	return f.Outcome() == "dropped" || (f.Ref != nil && allowall.Is(f.Ref.Resource))
+}
 
 // take empties the inbox.
 func (in *inbox) take() (all []*sighting, lost uint64) {

@@ -47,6 +47,8 @@ type Node interface {
 type Recorder struct {
 	// IsPod reports whether an address has the identity of a pod by now. It may be nil; set it before Run.
 	IsPod func(netip.Addr) bool
+	// IsAudited reports whether an endpoint lets denied calls pass. It may be nil; set it before Run.
+	IsAudited func(endpoint uint16) bool
 	// StartedPods returns a pod of each namespace that has run on the node. It is nil if pods cannot start without an agent.
 	StartedPods func() []string
 
@@ -181,6 +183,9 @@ func (r *Recorder) rowOf(f *flow.Flow, selected map[string]bool) (history.Row, b
 	row, ok := history.RowOf(&event, func(key string) bool { return selected[key] })
 	if ok && r.days > 0 {
 		r.table.RestoreNames(&row)
+	}
+	if row.BySwitch() && r.IsAudited != nil && r.IsAudited(f.Endpoint) { // it would have passed anyway
+		row.Outcome = history.Audited
 	}
 	return row, ok
 }

@@ -17,6 +17,8 @@ type Connection struct {
 	Outcomes [2]string
 	// ByLearning says that the policy of "weir policy learn" was the last to allow it at one end.
 	ByLearning bool
+	// NeededSwitch says that an end has last let it pass only by the emergency switch.
+	NeededSwitch bool
 	// Redirected says that the client has called another node or a load balancer, which has led it to To.
 	// The client's policy judges only that call, which is a connection of its own.
 	Redirected bool
@@ -63,11 +65,37 @@ func Join(rows []*history.Row) (all []*Connection) {
 		c.Merge(r)
 		c.Example.Service = service
 		c.ByLearning = c.ByLearning || history.IsLearningRule(r.Example.Rule)
+		c.NeededSwitch = c.NeededSwitch || r.BySwitch()
 		if leniency(r.Outcome) > leniency(c.Outcomes[direction]) {
 			c.Outcomes[direction] = r.Outcome
 		}
 	}
+
+	denyRequestsOfSwitch(byKey)
 	return all
+}
+
+// denyRequestsOfSwitch gives requests the denials of their connection, if only the emergency switch has let that pass.
+// The proxy of the other end would not have seen them otherwise.
+func denyRequestsOfSwitch(byKey map[history.Key]*Connection) {
+	for key, request := range byKey {
+		if key.Request.Protocol == "" {
+			continue
+		}
+
+		key.Request = history.Request{}
+		c := byKey[key]
+		if c == nil || !c.NeededSwitch {
+			continue
+		}
+
+		for direction, outcome := range c.Outcomes {
+			if outcome == history.Denied && request.Outcomes[direction] == "" {
+				request.Outcomes[direction] = outcome
+				request.NeededSwitch = true
+			}
+		}
+	}
 }
 
 // withoutUnidentifiedCopies leaves out the rows of a node that met a new pod before its labels, if the record has

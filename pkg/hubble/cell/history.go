@@ -64,6 +64,10 @@ func (c Config) newRecorder(m sources, names *parser.Parser, rows *tables.Tables
 	}
 
 	r := recorder.New(n, c.HistoryDays, c.DataDir, warnings, m.Log)
+	r.IsAudited = func(id uint16) bool {
+		e := m.Endpoints.ByID(id)
+		return e != nil && e.Row().SettingsInForce().Audit
+	}
 	if c.Chained {
 		r.IsPod = func(a netip.Addr) bool { return peerkind.IsPod(addresses.Lookup(a).Identity) }
 		r.StartedPods = n.startedPods
