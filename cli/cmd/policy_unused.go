@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weirnet/weir/internal/allowall"
 	"github.com/weirnet/weir/internal/offline/census"
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/traffic"
@@ -57,6 +58,7 @@ func (a *app) runUnused(c *cobra.Command, o *offline, recorded replayFlags, remo
 	if err != nil {
 		return err
 	}
+	f.Sketch.Policies = allowall.Without(f.Sketch.Policies)
 
 	in, err := a.recordedFile(recorded.file, c.InOrStdin()).Read()
 	if err != nil {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/internal/workspace"
-	"github.com/weirnet/weir/internal/offline/denials"
 	"github.com/weirnet/weir/internal/offline/settled"
 	"github.com/weirnet/weir/internal/offline/staged"
 	"github.com/weirnet/weir/pkg/offline/suggest"
@@ -94,7 +93,7 @@ func (c Check) judgeRecorded(ctx context.Context, s survey) (Outcome, error) {
 	if err != nil {
 		return Outcome{}, err
 	}
-	result.Warnings = append(result.Warnings, denials.Summary(result.Denied, c.Agents.flag())...)
+	result.Warnings = append(result.Warnings, summaryOfDenied(result.Denied, c.Agents.flag())...)
 
 	// This is advice, so its failure does not hide the verdicts.
 	options := suggest.Options{DNS: true, Namespace: c.Namespace}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/weirnet/weir/cli/internal/workspace"
+	"github.com/weirnet/weir/internal/allowall"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/blocked"
 	"github.com/weirnet/weir/internal/offline/inventory"
@@ -53,7 +54,7 @@ func (a Agents) readEngine(ctx context.Context) (e secondEngine) {
 	return e
 }
 
-// readWhole returns the cluster of the options with the policies of all engines.
+// readWhole returns the cluster of the options with the policies of all engines, and without the emergency switch.
 func readWhole(options workspace.Options) (simulate.Sketch, error) {
 	side, err := workspace.Open(options)
 	if err != nil {
@@ -63,6 +64,8 @@ func readWhole(options workspace.Options) (simulate.Sketch, error) {
 	if err != nil {
 		return simulate.Sketch{}, err
 	}
+
+	f.Sketch.Policies = allowall.Without(f.Sketch.Policies)
 	return f.Sketch, nil
 }
 

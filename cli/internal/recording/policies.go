@@ -14,6 +14,7 @@ import (
 	"github.com/weirnet/weir/cli/internal/kubeclient"
 	"github.com/weirnet/weir/cli/internal/livecluster"
 	"github.com/weirnet/weir/cli/internal/workspace"
+	"github.com/weirnet/weir/internal/allowall"
 	"github.com/weirnet/weir/internal/offline/denials"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/hubble/transport"
@@ -93,12 +94,12 @@ func fillPolicies(request *denials.Request, options workspace.Options, files ...
 		side.Warn(source.Problem{File: f.Path, Warning: true, Text: calicoDoesNotCount})
 	}
 
-	// The policy of weir policy learn will soon be gone.
+	// The emergency switch and the policy of weir policy learn will soon be gone.
 	sketch := enforced.Sketch
-	sketch.Policies = slices.DeleteFunc(slices.Clone(sketch.Policies), func(p *policytypes.Policy) bool { return !p.Expires.IsZero() })
+	sketch.Policies = slices.DeleteFunc(allowall.Without(sketch.Policies), func(p *policytypes.Policy) bool { return !p.Expires.IsZero() })
 
 	request.Policies = sketch
-	request.Options.Layout.Existing = f.Policies()
+	request.Options.Layout.Existing = slices.DeleteFunc(f.Policies(), func(o k8s.Object) bool { return allowall.Is(o.Resource) })
 	return nil
 }
 

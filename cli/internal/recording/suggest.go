@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/internal/allowall"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/denials"
 	"github.com/weirnet/weir/internal/offline/settled"
@@ -18,6 +20,7 @@ import (
 	"github.com/weirnet/weir/pkg/offline/suggest"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/spell"
 )
 
 // ReadSince is Read without the connections that were last seen before a time. The zero time leaves none out.
@@ -151,7 +154,7 @@ func (in *Recording) afterApplying(r suggest.Result, o suggest.Options) simulate
 		isReplaced[object.ID()] = true
 	}
 
-	after.Policies = slices.DeleteFunc(after.Policies, func(p *types.Policy) bool { return !p.Expires.IsZero() || p.Gateway != nil })
+	after.Policies = slices.DeleteFunc(allowall.Without(after.Policies), func(p *types.Policy) bool { return !p.Expires.IsZero() || p.Gateway != nil })
 	return after
 }
 
@@ -178,5 +181,23 @@ func (in *Recording) deniedWarnings(leftOut []*traffic.Connection, r suggest.Res
 		return slices.Contains(reopened, c.String()) || in.Cluster.HasGoneEnd(c)
 	})
 	list = append(list, warnings.Of(warnings.Blocked, in.blocked.Warnings(in.engine.Name, leftOut)...)...)
-	return append(list, warnings.Of(warnings.LeftOut, denials.Summary(leftOut, in.source)...)...), err
+	return append(list, warnings.Of(warnings.LeftOut, summaryOfDenied(leftOut, in.source)...)...), err
+}
+
+// summaryOfDenied counts the denied connections in one line, and those that the emergency switch has let pass in another.
+func summaryOfDenied(all []*traffic.Connection, source string) []string {
+	bySwitch := map[string]bool{}
+	for _, c := range all {
+		if c.NeededSwitch {
+			bySwitch[c.String()] = true
+		}
+	}
+
+	dropped := slices.DeleteFunc(slices.Clone(all), func(c *traffic.Connection) bool { return bySwitch[c.String()] })
+	lines := denials.Summary(dropped, source)
+	if len(bySwitch) > 0 {
+		lines = append(lines, fmt.Sprintf("this leaves out %s that only the emergency switch allowed; to allow those of one workload, run: %s --denied --for WORKLOAD",
+			spell.Count(len(bySwitch), "connection"), strings.TrimSpace("weir policy suggest "+source)))
+	}
+	return lines
 }

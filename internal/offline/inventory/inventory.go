@@ -18,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/apimachinery/pkg/util/yaml"
 
+	"github.com/weirnet/weir/internal/allowall"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/configured"
 	"github.com/weirnet/weir/pkg/labels"
@@ -173,7 +174,8 @@ func (inv *Inventory) add(o object) (err error) {
 			}
 		} else if slices.Contains(k8s.Kinds(), o.Kind) {
 			valid, _ := k8s.Decode(o.text, "") // weir check enforcement reports the others
-			inv.policies = append(inv.policies, valid...)
+			isSwitch := func(o k8s.Object) bool { return allowall.Is(o.Resource) }
+			inv.policies = append(inv.policies, slices.DeleteFunc(valid, isSwitch)...)
 		}
 	}
 	return err

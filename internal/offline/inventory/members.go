@@ -77,7 +77,7 @@ func (inv *Inventory) Members(namespace string) []Member {
 	return inv.members[namespace]
 }
 
-// Policies returns the valid policies of the cluster.
+// Policies returns the valid policies of the cluster, without the emergency switch.
 func (inv *Inventory) Policies() []k8s.Object {
 	if inv == nil {
 		return nil

@@ -11,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	npapi "sigs.k8s.io/network-policy-api/apis/v1beta1"
 
+	"github.com/weirnet/weir/internal/allowall"
 	"github.com/weirnet/weir/internal/service/standin"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/offline/simulate"
@@ -228,6 +229,9 @@ func (l *linter) add(o *k8s.Object, opts k8s.Options) {
 	tr, err := k8s.TranslateTraced(*o, opts)
 	if err != nil {
 		l.refused(o, err)
+		return
+	}
+	if allowall.Is(o.Resource) { // it will soon be gone, and would make every other rule look redundant
 		return
 	}
 	for _, r := range o.Remarks() {

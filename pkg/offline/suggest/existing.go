@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	kubelabels "k8s.io/apimachinery/pkg/labels"
 
+	"github.com/weirnet/weir/internal/allowall"
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/proposal"
 	"github.com/weirnet/weir/pkg/labels"
@@ -22,7 +23,7 @@ func (m *maker) readExisting() {
 	seen := map[string]bool{}
 	options := k8s.Options{ClusterName: m.cluster, References: m.calicoReferences()}
 	for _, o := range slices.Concat(m.opts.Layout.Existing, m.inventory.Policies(), m.calicoPolicies()) {
-		if seen[o.ID()] {
+		if seen[o.ID()] || allowall.Is(o.Resource) {
 			continue
 		}
 		seen[o.ID()] = true
