@@ -69,9 +69,13 @@ func TestTheEmergencySwitch(t *testing.T) {
 	require.Equal(t, http.StatusForbidden, s.get(s.mailer, "/admin"))
 	lint := s.run(t, 0, lintFindings)
 
+	serve(t, s.db.Netns, ":5432", func(c net.Conn) { _, _ = io.Copy(c, c) })
+	wanted := s.connect(t, s.backup)
+
 	s.run(t, 0, switchOn)
 	s.await(t, "weir status --live", `(?s)n1.*allow-all: warning.*n2.*allow-all: warning`)
 	s.settle()
+	unwanted := s.connect(t, s.api)
 
 	t.Run("everything passes but what a deny rule stops", s.everythingPasses)
 	t.Run("the status names the deny rules, and why names the switch", s.switchIsShown)
@@ -81,6 +85,19 @@ func TestTheEmergencySwitch(t *testing.T) {
 		assert.Equal(t, lint, s.run(t, 0, lintFindings))
 	})
 	t.Run("a denial is repaired while it is on, and one delete undoes it", s.repairAndUndo)
+
+	assert.NoError(t, echoes(wanted), "a connection that a rule allows outlives both changes")
+	assert.Error(t, echoes(unwanted), "one that needed the switch ends with it")
+}
+
+// connect opens a lasting connection to db.
+func (s *switched) connect(t *testing.T, from *lab.AttachedPod) net.Conn {
+	c, err := from.Netns.Dial(t.Context(), "tcp", netip.AddrPortFrom(s.db.Addresses[0], 5432).String())
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = c.Close() })
+
+	require.NoError(t, echoes(c))
+	return c
 }
 
 // linkInstall gives the laptop the file that the commands of the guide need.

@@ -30,6 +30,21 @@ func TestAnUnknownPodCountsOnlyIfItsOwnNodeHasNoRow(t *testing.T) {
 	}
 }
 
+func TestARequestHasNotPassedIfItsConnectionNeededTheSwitch(t *testing.T) {
+	web := &history.End{Labels: []string{"k8s:io.kubernetes.pod.namespace=t"}, Workload: "Deployment/web"}
+	api := &history.End{Labels: web.Labels, Workload: "Deployment/api"}
+	request := &history.Row{Key: history.Key{From: web, To: api, Protocol: types.ProtoTCP, Port: 80, Ingress: true, Outcome: history.Allowed}}
+	request.Request = history.Request{Protocol: "HTTP", Method: "GET"}
+
+	connection := &history.Row{Key: history.Key{From: web, To: api, Protocol: types.ProtoTCP, Port: 80, Outcome: history.Denied}}
+	connection.Example.Rule = "CiliumClusterwideNetworkPolicy weir-allow-all egress[0]"
+	require.False(t, Join([]*history.Row{request, connection})[0].Passed())
+
+	repaired := &history.Row{Key: connection.Key}
+	repaired.Outcome = history.Allowed
+	require.True(t, Join([]*history.Row{request, connection, repaired})[0].Passed())
+}
+
 func TestAPodWhoseNameOneNodeLackedIsOneWorkload(t *testing.T) {
 	end := func(app, owner string) *history.End {
 		return &history.End{Labels: []string{"k8s:app=" + app, "k8s:io.kubernetes.pod.namespace=t"}, Workload: owner}
