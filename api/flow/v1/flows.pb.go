@@ -992,14 +992,15 @@ func (x *ExplainResponse) GetDraftVerdict() string {
 
 // Judgement is the verdict of one end of a connection under the present policies.
 type Judgement struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Direction     string                 `protobuf:"bytes,1,opt,name=direction,proto3" json:"direction,omitempty"` // egress or ingress
-	Denied        bool                   `protobuf:"varint,2,opt,name=denied,proto3" json:"denied,omitempty"`
-	Rule          *Rule                  `protobuf:"bytes,3,opt,name=rule,proto3" json:"rule,omitempty"`             // without policies
-	Baseline      bool                   `protobuf:"varint,4,opt,name=baseline,proto3" json:"baseline,omitempty"`    // the rule is in the tier Baseline, so an ordinary policy overrides it
-	Isolations    []*Isolation           `protobuf:"bytes,5,rep,name=isolations,proto3" json:"isolations,omitempty"` // the NetworkPolicies of the pod, if none has a rule for the connection
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Direction       string                 `protobuf:"bytes,1,opt,name=direction,proto3" json:"direction,omitempty"` // egress or ingress
+	Denied          bool                   `protobuf:"varint,2,opt,name=denied,proto3" json:"denied,omitempty"`
+	Rule            *Rule                  `protobuf:"bytes,3,opt,name=rule,proto3" json:"rule,omitempty"`                                              // without policies
+	Baseline        bool                   `protobuf:"varint,4,opt,name=baseline,proto3" json:"baseline,omitempty"`                                     // the rule is in the tier Baseline, so an ordinary policy overrides it
+	Isolations      []*Isolation           `protobuf:"bytes,5,rep,name=isolations,proto3" json:"isolations,omitempty"`                                  // the NetworkPolicies of the pod, if none has a rule for the connection
+	NamespacePolicy *Isolation             `protobuf:"bytes,6,opt,name=namespace_policy,json=namespacePolicy,proto3" json:"namespace_policy,omitempty"` // that of weir policy suggest --per-namespace, if the missing rule belongs into it
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Judgement) Reset() {
@@ -1063,6 +1064,13 @@ func (x *Judgement) GetBaseline() bool {
 func (x *Judgement) GetIsolations() []*Isolation {
 	if x != nil {
 		return x.Isolations
+	}
+	return nil
+}
+
+func (x *Judgement) GetNamespacePolicy() *Isolation {
+	if x != nil {
+		return x.NamespacePolicy
 	}
 	return nil
 }
@@ -1831,7 +1839,7 @@ const file_flow_v1_flows_proto_rawDesc = "" +
 	"\n" +
 	"judgements\x18\a \x03(\v2\x17.weir.flow.v1.JudgementR\n" +
 	"judgements\x12#\n" +
-	"\rdraft_verdict\x18\b \x01(\tR\fdraftVerdict\"\xbe\x01\n" +
+	"\rdraft_verdict\x18\b \x01(\tR\fdraftVerdict\"\x82\x02\n" +
 	"\tJudgement\x12\x1c\n" +
 	"\tdirection\x18\x01 \x01(\tR\tdirection\x12\x16\n" +
 	"\x06denied\x18\x02 \x01(\bR\x06denied\x12&\n" +
@@ -1839,7 +1847,8 @@ const file_flow_v1_flows_proto_rawDesc = "" +
 	"\bbaseline\x18\x04 \x01(\bR\bbaseline\x127\n" +
 	"\n" +
 	"isolations\x18\x05 \x03(\v2\x17.weir.flow.v1.IsolationR\n" +
-	"isolations\"r\n" +
+	"isolations\x12B\n" +
+	"\x10namespace_policy\x18\x06 \x01(\v2\x17.weir.flow.v1.IsolationR\x0fnamespacePolicy\"r\n" +
 	"\tIsolation\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x123\n" +
@@ -1964,30 +1973,31 @@ var file_flow_v1_flows_proto_depIdxs = []int32{
 	16, // 14: weir.flow.v1.ExplainResponse.judgements:type_name -> weir.flow.v1.Judgement
 	19, // 15: weir.flow.v1.Judgement.rule:type_name -> weir.flow.v1.Rule
 	17, // 16: weir.flow.v1.Judgement.isolations:type_name -> weir.flow.v1.Isolation
-	18, // 17: weir.flow.v1.Isolation.subject:type_name -> weir.flow.v1.Requirement
-	20, // 18: weir.flow.v1.Rule.policies:type_name -> weir.flow.v1.Policy
-	20, // 19: weir.flow.v1.ListPoliciesResponse.policies:type_name -> weir.flow.v1.Policy
-	25, // 20: weir.flow.v1.ListEndpointsResponse.endpoints:type_name -> weir.flow.v1.Endpoint
-	26, // 21: weir.flow.v1.Endpoint.stations:type_name -> weir.flow.v1.Station
-	28, // 22: weir.flow.v1.Station.started:type_name -> google.protobuf.Timestamp
-	4,  // 23: weir.flow.v1.Filter.FieldsEntry.value:type_name -> weir.flow.v1.Values
-	7,  // 24: weir.flow.v1.Flows.GetStatus:input_type -> weir.flow.v1.GetStatusRequest
-	10, // 25: weir.flow.v1.Flows.GetMap:input_type -> weir.flow.v1.GetMapRequest
-	14, // 26: weir.flow.v1.Flows.Explain:input_type -> weir.flow.v1.ExplainRequest
-	21, // 27: weir.flow.v1.Flows.ListPolicies:input_type -> weir.flow.v1.ListPoliciesRequest
-	23, // 28: weir.flow.v1.Flows.ListEndpoints:input_type -> weir.flow.v1.ListEndpointsRequest
-	0,  // 29: weir.flow.v1.History.GetHistory:input_type -> weir.flow.v1.GetHistoryRequest
-	8,  // 30: weir.flow.v1.Flows.GetStatus:output_type -> weir.flow.v1.GetStatusResponse
-	11, // 31: weir.flow.v1.Flows.GetMap:output_type -> weir.flow.v1.GetMapResponse
-	15, // 32: weir.flow.v1.Flows.Explain:output_type -> weir.flow.v1.ExplainResponse
-	22, // 33: weir.flow.v1.Flows.ListPolicies:output_type -> weir.flow.v1.ListPoliciesResponse
-	24, // 34: weir.flow.v1.Flows.ListEndpoints:output_type -> weir.flow.v1.ListEndpointsResponse
-	1,  // 35: weir.flow.v1.History.GetHistory:output_type -> weir.flow.v1.GetHistoryResponse
-	30, // [30:36] is the sub-list for method output_type
-	24, // [24:30] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	17, // 17: weir.flow.v1.Judgement.namespace_policy:type_name -> weir.flow.v1.Isolation
+	18, // 18: weir.flow.v1.Isolation.subject:type_name -> weir.flow.v1.Requirement
+	20, // 19: weir.flow.v1.Rule.policies:type_name -> weir.flow.v1.Policy
+	20, // 20: weir.flow.v1.ListPoliciesResponse.policies:type_name -> weir.flow.v1.Policy
+	25, // 21: weir.flow.v1.ListEndpointsResponse.endpoints:type_name -> weir.flow.v1.Endpoint
+	26, // 22: weir.flow.v1.Endpoint.stations:type_name -> weir.flow.v1.Station
+	28, // 23: weir.flow.v1.Station.started:type_name -> google.protobuf.Timestamp
+	4,  // 24: weir.flow.v1.Filter.FieldsEntry.value:type_name -> weir.flow.v1.Values
+	7,  // 25: weir.flow.v1.Flows.GetStatus:input_type -> weir.flow.v1.GetStatusRequest
+	10, // 26: weir.flow.v1.Flows.GetMap:input_type -> weir.flow.v1.GetMapRequest
+	14, // 27: weir.flow.v1.Flows.Explain:input_type -> weir.flow.v1.ExplainRequest
+	21, // 28: weir.flow.v1.Flows.ListPolicies:input_type -> weir.flow.v1.ListPoliciesRequest
+	23, // 29: weir.flow.v1.Flows.ListEndpoints:input_type -> weir.flow.v1.ListEndpointsRequest
+	0,  // 30: weir.flow.v1.History.GetHistory:input_type -> weir.flow.v1.GetHistoryRequest
+	8,  // 31: weir.flow.v1.Flows.GetStatus:output_type -> weir.flow.v1.GetStatusResponse
+	11, // 32: weir.flow.v1.Flows.GetMap:output_type -> weir.flow.v1.GetMapResponse
+	15, // 33: weir.flow.v1.Flows.Explain:output_type -> weir.flow.v1.ExplainResponse
+	22, // 34: weir.flow.v1.Flows.ListPolicies:output_type -> weir.flow.v1.ListPoliciesResponse
+	24, // 35: weir.flow.v1.Flows.ListEndpoints:output_type -> weir.flow.v1.ListEndpointsResponse
+	1,  // 36: weir.flow.v1.History.GetHistory:output_type -> weir.flow.v1.GetHistoryResponse
+	31, // [31:37] is the sub-list for method output_type
+	25, // [25:31] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_flow_v1_flows_proto_init() }

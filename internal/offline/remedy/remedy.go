@@ -131,7 +131,12 @@ func allow(e gen.Event, j *flowv1.Judgement) (text []byte, notes []string, err e
 	if j.Direction == string(gen.DirectionIngress) {
 		dir = types.Ingress
 	}
-	suggested, err := suggest.AllowBeside(e, dir, isolatingPolicies(j))
+	var suggested suggest.Result
+	if j.NamespacePolicy != nil && e.Source.Pod != "" {
+		suggested, err = suggest.AllowNamespace(e, subjectOf(j.NamespacePolicy))
+	} else {
+		suggested, err = suggest.AllowBeside(e, dir, isolatingPolicies(j))
+	}
 	if err != nil {
 		return nil, nil, err
 	}
@@ -149,17 +154,21 @@ func engineNotes(j *flowv1.Judgement) (notes []string) {
 
 // isolatingPolicies returns the NetworkPolicies that isolate the pod of a verdict, with only their names and subjects.
 func isolatingPolicies(j *flowv1.Judgement) (all []*types.Policy) {
+	for _, isolation := range j.Isolations {
+		resource := types.Resource{Kind: k8s.KindNetworkPolicy, Namespace: isolation.Namespace, Name: isolation.Name}
+		all = append(all, &types.Policy{Resource: resource, Subject: subjectOf(isolation)})
+	}
+	return all
+}
+
+func subjectOf(isolation *flowv1.Isolation) (s labels.Selector) {
 	operators := map[string]labels.Operator{}
 	for _, o := range []labels.Operator{labels.In, labels.NotIn, labels.Exists, labels.DoesNotExist} {
 		operators[o.String()] = o
 	}
 
-	for _, isolation := range j.Isolations {
-		p := &types.Policy{Resource: types.Resource{Kind: k8s.KindNetworkPolicy, Namespace: isolation.Namespace, Name: isolation.Name}}
-		for _, r := range isolation.Subject {
-			p.Subject = p.Subject.With(labels.Requirement{Source: labels.SourceK8s, Key: r.Key, Operator: operators[r.Operator], Values: r.Values})
-		}
-		all = append(all, p)
+	for _, r := range isolation.Subject {
+		s = s.With(labels.Requirement{Source: labels.SourceK8s, Key: r.Key, Operator: operators[r.Operator], Values: r.Values})
 	}
-	return all
+	return s
 }

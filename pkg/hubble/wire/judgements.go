@@ -5,6 +5,7 @@ import (
 
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
 	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/internal/offline/pernamespace"
 	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
@@ -31,7 +32,8 @@ func Judgements(e explain.Explanation) (out []*flowv1.Judgement) {
 				Rule:      Rule(j.Rule.Ref),
 				Baseline:  j.Rule.Ref.Kind == policytypes.KindPolicy && j.Rule.Tier == policytypes.TierBaseline,
 
-				Isolations: isolations(j, e.Policies),
+				Isolations:      isolations(j, e.Policies),
+				NamespacePolicy: namespacePolicy(j, e),
 			})
 		}
 	}
@@ -45,17 +47,30 @@ func isolations(j *explain.Judgement, policies []*policytypes.Policy) (out []*fl
 	}
 
 	for _, p := range policies {
-		if !otherengine.IsNetworkPolicy(p.Resource) || !slices.Contains(j.Isolating, p.Resource) {
-			continue
+		if otherengine.IsNetworkPolicy(p.Resource) && slices.Contains(j.Isolating, p.Resource) {
+			out = append(out, isolationBy(p))
 		}
-
-		isolation := &flowv1.Isolation{Namespace: p.Resource.Namespace, Name: p.Resource.Name}
-		for r := range p.Subject.All() {
-			isolation.Subject = append(isolation.Subject, &flowv1.Requirement{Key: r.Key, Operator: r.Operator.String(), Values: r.Values})
-		}
-		out = append(out, isolation)
 	}
 	return out
+}
+
+// namespacePolicy returns that of a coarse namespace, if it lacks the rule for a connection.
+func namespacePolicy(j *explain.Judgement, e explain.Explanation) *flowv1.Isolation {
+	if j.Direction != policytypes.Ingress || j.Rule.Ref.Kind != policytypes.KindDefaultDeny {
+		return nil
+	}
+	if holder := pernamespace.Holder(e.To.Policy.Subject.Labels, e.Policies, nil); holder != nil {
+		return isolationBy(holder)
+	}
+	return nil
+}
+
+func isolationBy(p *policytypes.Policy) *flowv1.Isolation {
+	isolation := &flowv1.Isolation{Namespace: p.Resource.Namespace, Name: p.Resource.Name}
+	for r := range p.Subject.All() {
+		isolation.Subject = append(isolation.Subject, &flowv1.Requirement{Key: r.Key, Operator: r.Operator.String(), Values: r.Values})
+	}
+	return isolation
 }
 
 // isAdmitted reports whether the NetworkPolicies of a pod have a rule for a connection, or need none.
