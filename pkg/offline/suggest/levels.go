@@ -1,6 +1,7 @@
 package suggest
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/weirnet/weir/internal/offline/pernamespace"
@@ -39,7 +40,7 @@ func (o Options) asksForWorkloads() bool {
 
 // findLevels decides which namespaces are coarse. Once any is, a run for the whole cluster goes on that way without the
 // flag. Otherwise "suggest again" would isolate the egress of kube-system, and --replace would tighten everything.
-func (m *maker) findLevels() {
+func (m *maker) findLevels() error {
 	c := m.coarse
 	c.levels = pernamespace.LevelsOf(c.existing)
 
@@ -57,12 +58,18 @@ func (m *maker) findLevels() {
 	}
 
 	hasCoarse := c.levels.Has(pernamespace.Coarse)
-	c.isDefault = m.opts.Layout.PerNamespace || (hasCoarse && m.opts.Namespace == "" && !m.opts.asksForWorkloads())
-	if m.opts.Namespace == "" {
-		c.isUsed = c.isDefault || (hasCoarse && m.opts.Layout.Grow)
-	} else {
+	tightensAll := !m.opts.Layout.Grow && m.opts.asksForWorkloads()
+	c.isDefault = m.opts.Layout.PerNamespace || (hasCoarse && m.opts.Namespace == "" && !tightensAll)
+	c.isUsed = c.isDefault
+	if m.opts.Namespace != "" {
 		c.isUsed = m.isCoarse(m.opts.Namespace)
 	}
+
+	if c.isUsed && m.opts.asksForWorkloads() {
+		return errors.New("--shared, --default-deny and --kind NetworkPolicy are for the policies of workloads, but here namespaces have one policy each; " +
+			"leave the flag out, or tighten one namespace with -n NAMESPACE --replace")
+	}
+	return nil
 }
 
 // isCoarse reports whether a namespace gets no policies for its workloads. Only --replace tightens one, and no run

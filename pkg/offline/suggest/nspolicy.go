@@ -96,6 +96,12 @@ func (m *maker) narrow(k *keptPolicy) {
 
 	selector := k.Value.(*api.CiliumNetworkPolicy).Spec.EndpointSelector
 	selector.MatchExpressions = append(selector.MatchExpressions, k.Narrowing...)
+
+	// Its rules no longer cover the calls to those pods.
+	k.before.Subject = k.before.Subject.With(added...)
+	for _, w := range m.byNamespace[k.Namespace] {
+		m.growth.selecting[w] = slices.DeleteFunc(m.growth.selecting[w], func(other *keptPolicy) bool { return other == k && !k.selects(w) })
+	}
 }
 
 func (m *maker) addNamespacePolicy(policy *namespacePolicy, rules []rule) error {
