@@ -118,12 +118,15 @@ func (s *adviceScene) suggest(flags ...string) string {
 	a := &app{out: &out, errOut: &out}
 	var q historyQuery
 	o := suggest.Options{DNS: true}
-	o.Layout.Grow = true
 	c := &cobra.Command{}
 	q.flags(c, "")
 	c.Flags().String(outputDirFlag, "", "")
 	c.Flags().BoolVar(&o.Layout.DefaultDeny, "default-deny", false, "")
+	c.Flags().BoolVar(&o.Layout.PerNamespace, "per-namespace", false, "")
+	replace := c.Flags().Bool("replace", false, "")
 	require.NoError(s, c.ParseFlags(flags))
+	o.Layout.Grow = !*replace
+	o.Namespace = q.Namespace
 
 	in, err := recording.File{Name: s.record}.ReadSince(q.Since)
 	require.NoError(s, err)

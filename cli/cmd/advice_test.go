@@ -285,7 +285,7 @@ func followConfigured(s *adviceScene, address, warning string) {
 }
 
 func TestAdviceWorksWhenItIsFollowed(t *testing.T) {
-	for _, c := range slices.Concat(adviceCases, repairAdviceCases) {
+	for _, c := range slices.Concat(adviceCases, repairAdviceCases, namespaceAdviceCases) {
 		t.Run(c.name, func(t *testing.T) { c.follow(newAdviceScene(t)) })
 	}
 }
@@ -303,7 +303,7 @@ var adviceForAgents = []string{"weir flows history lists those"}
 
 func TestEachWarningWithAFlagOrACommandHasAnAdviceCase(t *testing.T) {
 	known := slices.Concat(noAdvice, adviceForAgents)
-	for _, c := range slices.Concat(adviceCases, repairAdviceCases) {
+	for _, c := range slices.Concat(adviceCases, repairAdviceCases, namespaceAdviceCases) {
 		known = append(known, c.texts...)
 	}
 

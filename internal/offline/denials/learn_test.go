@@ -162,7 +162,8 @@ func TestAManualRunCountsAsItsCronJob(t *testing.T) {
 
 	plan, calls, text := learned(t, q)
 	assert.Equal(t, []string{"shop/backup -> shop/db 80/TCP"}, calls)
-	assert.Empty(t, plan.Warnings)
+	require.Len(t, plan.Warnings, 1)
+	assert.Contains(t, plan.Warnings[0], "shop/job/backup-check does not learn, and its calls are denied meanwhile")
 	assert.NotRegexp(t, "backup-(try|deleted)", text)
 
 	q.For = "shop/job/backup-try" // as its Event has it
