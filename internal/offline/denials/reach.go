@@ -36,7 +36,8 @@ func (p *planner) noteReach(d denial, additions []Addition) error {
 	for _, pod := range p.pods {
 		isEnd := pod.owner == d.Client() || pod.owner == d.Server()
 		isInGroup := slices.ContainsFunc(groups, func(g nsgroup.Group) bool { return g.Has(nsgroup.LabelsOf(pod.labels)) })
-		if !isEnd && !isInGroup && slices.ContainsFunc(selectors, func(s labels.Selector) bool { return s.Matches(pod.labels) }) {
+		hasName := pod.owner.Name != "" // a client's node may know only the labels of a backend
+		if hasName && !isEnd && !isInGroup && slices.ContainsFunc(selectors, func(s labels.Selector) bool { return s.Matches(pod.labels) }) {
 			others[pod.owner.String()] = true
 		}
 	}
