@@ -12,6 +12,9 @@
 // A later run can keep the earlier suggestions (earlier.go). It then replays the record against them, and adds rules only
 // for what they deny (grow.go), so that a short record takes nothing away and the user's edits stay.
 //
+// A coarse namespace gets one policy instead (coarse.go), whose rules join the flows of its workloads. The earlier
+// suggestions decide which namespaces are coarse (levels.go).
+//
 // For a group of namespaces, selectors leave out the labels that contain a namespace's name or number, such as
 // app.kubernetes.io/instance: pr-101. A range of random ports gets a margin at both ends. No margin suffices for a
 // server that counts upwards, so consecutive ports get only a warning, and ports used in rising order get a range and
