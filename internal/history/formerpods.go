@@ -11,8 +11,20 @@ import (
 // formerPod stands for an address that a node took for an outside one, although the record knows it as a pod's.
 var formerPod = &End{Labels: []string{"reserved:" + UnknownPod}}
 
+// departedNode is the reserved label of an outside end whose address had just been a node's.
+const departedNode = "departed-node"
+
+// AsDepartedNode returns a copy of an outside end with a label by which WithPodsRecognised knows that nobody is there.
+// Only the row can keep that across a restart, because no source has the node any more.
+func (e *End) AsDepartedNode() *End {
+	marked := *e
+	marked.Labels = slices.Sorted(slices.Values(append(slices.Clip(e.Labels), "reserved:"+departedNode)))
+	return &marked
+}
+
 // WithPodsRecognised returns the rows with an unknown pod in place of each outside end that is really a pod. A node
 // takes a pod for the outside while it does not know the pod's network: just after its start, and after the pod's node has left.
+// The address of that node itself is treated alike.
 func WithPodsRecognised(rows []*Row) []*Row {
 	rows = WithPodsNamed(rows)
 	addresses := map[netip.Addr]bool{}
@@ -42,7 +54,7 @@ func WithPodsRecognised(rows []*Row) []*Row {
 		}
 		// The agent remembers the networks of nodes that have left.
 		isInPodNetwork := r.Review == ReviewUnknownPod && r.To.IsOutside()
-		if isPod(r.To) || isInPodNetwork {
+		if isPod(r.To) || isInPodNetwork || r.To.Is(departedNode) {
 			recognised[i] = new(*recognised[i])
 			recognised[i].To = formerPod
 		}

@@ -13,7 +13,7 @@ type Review string
 
 // The results of a review. All but the last close the denial.
 const (
-	ReviewGone       Review = "gone"        // a workload at one end has no pod any more
+	ReviewGone       Review = "gone"        // no further such call is expected, because an end has left
 	ReviewUnknownPod Review = "unknown-pod" // an end had the address of a pod, but no known pod had it
 	ReviewAllowed    Review = "allowed"     // the next attempt passes this end
 	ReviewDenyRule   Review = "deny-rule"   // somebody has written a rule that denies it

@@ -2,10 +2,12 @@ package history
 
 import (
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/weirnet/weir/internal/mesh/podname"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // Workload is the owner of pods, or a pod without one.
@@ -29,6 +31,18 @@ func NewWorkload(namespace, owner, pod string) Workload {
 		return Workload{namespace, kind, name}
 	}
 	return Workload{namespace, "Pod", pod}
+}
+
+// Fits reports whether a pod has all the labels of an end that its author can set.
+func (e *End) Fits(pod *workload.Pod) bool {
+	for _, l := range e.Labels {
+		text, isOfPod := strings.CutPrefix(l, labels.SourceK8s+":")
+		key, value, _ := strings.Cut(text, "=")
+		if isOfPod && !IsDerivedKey(key) && !slices.Contains(pod.Labels, workload.Label{Key: key, Value: value}) {
+			return false
+		}
+	}
+	return true
 }
 
 // Client returns the workload that has opened the connection.

@@ -114,7 +114,9 @@ func (x *Explainer) formerPod(p gen.EventPeer, namespace string, addr netip.Addr
 	for replica := range x.Pods.Tables.PodsOf(x.Pods.Tables.DB.ReadTxn(), namespace) {
 		if replica.Key() == p.Pod || (p.Workload != "" && history.Owner(replica.Workload, time.Now()) == p.Workload) {
 			out.Ports = x.asPod(out, replica).Ports
-			break
+			if (&history.End{Labels: p.Labels}).Fits(replica) { // the pods of one owner may have different roles
+				break
+			}
 		}
 	}
 

@@ -10,7 +10,9 @@ import (
 	"github.com/weirnet/weir/internal/allowall"
 	"github.com/weirnet/weir/internal/chained"
 	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/identity/peerkind"
 	"github.com/weirnet/weir/internal/why/rejudge"
+	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/why"
 	"github.com/weirnet/weir/pkg/workload"
@@ -19,28 +21,33 @@ import (
 // Judge judges rows by the present state of the agent.
 type Judge struct {
 	Explainer why.Explainer
-	Networks  *PodNetworks
+	Nodes     *KnownNodes
 	Chained   chained.Settings
 }
 
 // Judge is a JudgeFunc. Of the end that has not denied, only deny rules count; it has a row of its own once it denies too.
-func (j Judge) Judge(row *history.Row, isCurrent bool) Verdict {
-	if row.To.IsOutside() && j.Networks.Contains(row.Example.ToAddr) {
+func (j Judge) Judge(row *history.Row, evidence Evidence) Verdict {
+	rows := j.Explainer.Pods.Tables
+	if isSynced, _ := rows.Synced(rows.DB.ReadTxn()); !isSynced { // every pod would seem gone
+		return Verdict{}
+	}
+	if row.To.IsOutside() && j.Nodes.InPodNetwork(row.Example.ToAddr) {
 		return Verdict{Review: history.ReviewUnknownPod}
 	}
 
 	client := j.presentEnd(row.From, row.Example.FromPod, row.Example.FromAddr)
 	server := j.presentEnd(row.To, row.Example.ToPod, row.Example.ToAddr)
-
-	mayCallAgain := client.runs || client.pod != nil || j.mayRunAgain(row.Client())
-	if !mayCallAgain || !server.runs {
+	if !server.runs || !j.mayCallAgain(row, client, evidence) {
 		return Verdict{Review: history.ReviewGone}
+	}
+	if evidence.HasPassed {
+		return Verdict{Review: history.ReviewAllowed}
 	}
 
 	// A new label mends a denial as well as a new rule does.
 	event := row.Event()
 	event.Source.Labels, event.Destination.Labels = client.labels, server.labels
-	review := j.review(row, event, isCurrent)
+	review := j.review(row, event, evidence.IsCurrent)
 	searched := row.SearchedNames(j.hasNamespace)
 	isAllowed := func(name string) bool {
 		event.L7.Query = name
@@ -52,9 +59,21 @@ func (j Judge) Judge(row *history.Row, isCurrent bool) Verdict {
 	return Verdict{Review: review, Pod: client.pod, Searched: searched}
 }
 
-// mayRunAgain holds for a Job in a namespace that still exists. Its failed pods are often deleted at once, and its next run will fail too.
-func (j Judge) mayRunAgain(w history.Workload) bool {
-	return j.hasNamespace(w.Namespace) && (w.Kind == "Job" || w.Kind == "CronJob")
+// mayCallAgain reports whether a further call like that of the row is to be expected.
+func (j Judge) mayCallAgain(row *history.Row, client presentEnd, evidence Evidence) bool {
+	w := row.Client()
+	switch {
+	case client.runs:
+		return true
+	case evidence.HasSuccessor: // its row tells how the next run will fare
+		return false
+	case client.pod != nil:
+		return true
+	}
+
+	// Failed pods are often deleted at once. A Job with a generated name comes only once, unless its series shows otherwise.
+	isScheduled := w.Kind == "CronJob" || (w.Kind == "Job" && w == seriesOf(row))
+	return (isScheduled || evidence.Repeats) && j.hasNamespace(w.Namespace)
 }
 
 func (j Judge) hasNamespace(name string) bool {
@@ -100,13 +119,16 @@ func (j Judge) review(row *history.Row, event gen.Event, isCurrent bool) history
 
 // presentEnd is what has become of an end of a row.
 type presentEnd struct {
-	runs   bool          // also true for what is no pod
+	runs   bool          // also true for an outside end, and for a node that is still in the cluster
 	pod    *workload.Pod // it may have ended
 	labels []string
 }
 
 func (j Judge) presentEnd(e *history.End, name string, addr netip.Addr) presentEnd {
 	present := presentEnd{runs: true, labels: e.Labels}
+	if e.Is(labels.NameRemoteNode) && !e.Forwarded {
+		present.runs = peerkind.IsNode(j.Explainer.Addresses.Lookup(addr).Identity)
+	}
 	if e.Namespace() == "" {
 		return present
 	}
@@ -126,7 +148,8 @@ func (j Judge) presentEnd(e *history.End, name string, addr netip.Addr) presentE
 	return present
 }
 
-// podOrReplica returns the recorded pod, or else another one of its workload, or nil. It prefers one that has not ended.
+// podOrReplica returns the recorded pod, or else one that stands in for it, or nil. It prefers one that has not ended.
+// A pod with other labels stands in only where all pods come from one template; an operator's pods may have different roles.
 func (j Judge) podOrReplica(e *history.End, name string) *workload.Pod {
 	rows := j.Explainer.Pods.Tables
 	txn := rows.DB.ReadTxn()
@@ -138,8 +161,12 @@ func (j Judge) podOrReplica(e *history.End, name string) *workload.Pod {
 
 	now := time.Now()
 	for replica := range rows.PodsOf(txn, e.Namespace()) {
-		if !replica.Ended() && history.Owner(replica.Workload, now) == e.Workload {
+		switch {
+		case replica.Ended() || history.Owner(replica.Workload, now) != e.Workload:
+		case e.Fits(replica):
 			return replica
+		case !e.IsRun():
+			pod = replica
 		}
 	}
 	return pod

@@ -17,6 +17,8 @@ const (
 	reviewEvery = 10 * time.Second
 	// settleTime lets a change of policies reach the kernel, and the first denials of a pod come together.
 	settleTime = 2 * time.Second
+	// quietTime must pass after a denial before a success closes it, because one replica may fail while another succeeds.
+	quietTime = 30 * time.Second
 
 	// The time for judging in one review.
 	routineBudget = 200 * time.Millisecond
@@ -37,8 +39,8 @@ type Verdict struct {
 	Searched []string
 }
 
-// JudgeFunc judges a denied row. isCurrent says that its last attempt has met the present policies.
-type JudgeFunc func(row *history.Row, isCurrent bool) Verdict
+// JudgeFunc judges a denied row.
+type JudgeFunc func(*history.Row, Evidence) Verdict
 
 // Denial is an open one.
 type Denial struct {
@@ -50,6 +52,7 @@ type datedVerdict struct {
 	Verdict
 	judged  time.Time
 	attempt time.Time // the last one of the row at that time
+	memory  memory
 }
 
 // Tracker is safe for concurrent use.
@@ -143,13 +146,24 @@ func (t *Tracker) review(since time.Time, budget time.Duration) (_ map[history.K
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	denied := t.loadDenied()
+	rows := t.recorder.Rows()
+	rows = append(slices.Clip(rows), t.predictedDenials(rows)...)
+	denied := t.loadDenied(rows)
+	waiting := t.inTurns(denied, since)
+	calls := newCallIndex(rows, waiting)
+
 	begin := time.Now()
-	for _, row := range t.inTurns(denied, since) {
+	for _, row := range waiting {
 		if time.Since(begin) > budget {
 			break
 		}
-		t.verdicts[row.Key] = datedVerdict{t.judge(row, t.isCurrent(row)), time.Now(), row.Last}
+
+		v := t.verdicts[row.Key]
+		evidence := calls.evidence(row, &v.memory)
+		evidence.IsCurrent = t.isCurrent(row)
+		v.Verdict = t.judge(row, evidence)
+		v.judged, v.attempt = time.Now(), row.Last
+		t.verdicts[row.Key] = v
 	}
 
 	t.closeSearchedNames(denied)
@@ -173,9 +187,7 @@ func (t *Tracker) closeSearchedNames(denied []*history.Row) {
 }
 
 // loadDenied returns the denied rows between known ends, the newest first. It begins a new map with the verdicts that still count.
-func (t *Tracker) loadDenied() (denied []*history.Row) {
-	rows := t.recorder.Rows()
-	rows = append(slices.Clip(rows), t.predictedDenials(rows)...)
+func (t *Tracker) loadDenied(rows []*history.Row) (denied []*history.Row) {
 	former := t.verdicts
 	t.verdicts = map[history.Key]datedVerdict{}
 	if !slices.ContainsFunc(rows, isDenied) {

@@ -46,7 +46,7 @@ func pod(name string) *history.End {
 	return &history.End{Workload: "Deployment/" + name, Labels: []string{"k8s:io.kubernetes.pod.namespace=shop"}}
 }
 
-func alwaysOpen(*history.Row, bool) Verdict { return Verdict{Review: history.ReviewOpen} }
+func alwaysOpen(*history.Row, Evidence) Verdict { return Verdict{Review: history.ReviewOpen} }
 
 // track runs a tracker in simulated time.
 func track(t *testing.T, judge JudgeFunc, test func(*testing.T, *recorded, *Tracker)) {
@@ -94,7 +94,7 @@ func TestOutsideClientsAndUnknownPodsRaiseNoAlert(t *testing.T) {
 
 func TestAScanDelaysOnlyItsOwnRows(t *testing.T) {
 	var judgedWeb atomic.Bool
-	slowly := func(row *history.Row, _ bool) Verdict {
+	slowly := func(row *history.Row, _ Evidence) Verdict {
 		time.Sleep(routineBudget / 10)
 		judgedWeb.CompareAndSwap(false, row.Client().Name == "web")
 		return Verdict{Review: history.ReviewAllowed}
@@ -116,8 +116,8 @@ func TestAScanDelaysOnlyItsOwnRows(t *testing.T) {
 }
 
 func TestADenialThatComesAgainUnderTheNewPoliciesOpensAgain(t *testing.T) {
-	byEvidence := func(_ *history.Row, isCurrent bool) Verdict {
-		if isCurrent {
+	byEvidence := func(_ *history.Row, e Evidence) Verdict {
+		if e.IsCurrent {
 			return Verdict{Review: history.ReviewOpen}
 		}
 		return Verdict{Review: history.ReviewAllowed}

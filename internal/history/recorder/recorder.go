@@ -49,6 +49,8 @@ type Recorder struct {
 	IsPod func(netip.Addr) bool
 	// IsAudited reports whether an endpoint lets denied calls pass. It may be nil; set it before Run.
 	IsAudited func(endpoint uint16) bool
+	// IsDepartedNode reports whether an address was a node's until lately. It may be nil; set it before Run.
+	IsDepartedNode func(netip.Addr) bool
 	// StartedPods returns a pod of each namespace that has run on the node. It is nil if pods cannot start without an agent.
 	StartedPods func() []string
 
@@ -186,6 +188,9 @@ func (r *Recorder) rowOf(f *flow.Flow, selected map[string]bool) (history.Row, b
 	}
 	if row.BySwitch() && r.IsAudited != nil && r.IsAudited(f.Endpoint) { // it would have passed anyway
 		row.Outcome = history.Audited
+	}
+	if row.Outcome == history.Denied && row.To.IsOutside() && r.IsDepartedNode != nil && r.IsDepartedNode(row.Example.ToAddr) {
+		row.To = row.To.AsDepartedNode()
 	}
 	return row, ok
 }

@@ -103,7 +103,7 @@ func policyOf(j *explain.Judgement) types.Resource {
 	return j.Isolating[0]
 }
 
-// withDenials drops an agent's review of a blocked call, because the agent knows only Weir's verdict.
+// withDenials drops an agent's review that a blocked call is allowed, because the agent knows only Weir's verdict.
 func withDenials(rows []*history.Row, replaced map[history.Key]bool, denials []history.Row) (all history.Set) {
 	isBlocked := map[history.Key]bool{}
 	for _, d := range denials {
@@ -113,7 +113,7 @@ func withDenials(rows []*history.Row, replaced map[history.Key]bool, denials []h
 
 	for _, r := range rows {
 		row := *r
-		if isBlocked[row.Key] {
+		if isBlocked[row.Key] && row.Review == history.ReviewAllowed {
 			row.Review = ""
 		}
 		if !replaced[row.Key] {

@@ -32,23 +32,24 @@ func (c Config) Module() startup.Module {
 		Does:    "the denied connections that lack a rule",
 		Provide: []any{c.newTracker},
 		Steps: []startup.Step{
-			startup.Loop("remembering the pod networks", followNetworks, startup.Sources),
+			startup.Loop("remembering the nodes", followNodes, startup.Sources),
 			startup.Loop("judging denials again", c.track, startup.Runtime),
 		},
 	}
 }
 
-func (c Config) newTracker(rows *recorder.Recorder, explainer why.Explainer, source *filesource.Source) (*opendenials.Tracker, *opendenials.PodNetworks) {
+func (c Config) newTracker(rows *recorder.Recorder, explainer why.Explainer, source *filesource.Source) (*opendenials.Tracker, *opendenials.KnownNodes) {
 	explainer.Encryption, explainer.Gateways = nil, nil // the path changes no verdict
 	explainer.SourceStates = source.Sources             // the other end may be on another node
-	judge := opendenials.Judge{Explainer: explainer, Networks: &opendenials.PodNetworks{}, Chained: c.Chained}
+	judge := opendenials.Judge{Explainer: explainer, Nodes: &opendenials.KnownNodes{}, Chained: c.Chained}
+	rows.IsDepartedNode = judge.Nodes.HasDeparted
 
 	tracker := opendenials.New(rows, judge.Judge)
 	if c.Chained.On && c.Chained.EnforcesAny() {
 		tracker.Predict = judge.Predict
 	}
 	explainer.Policies.ObserveObjects(func(_, _ []*types.Policy, _ uint64) { tracker.PoliciesChanged() })
-	return tracker, judge.Networks
+	return tracker, judge.Nodes
 }
 
 type modules struct {
@@ -57,11 +58,11 @@ type modules struct {
 	Tables   *tables.Tables
 	Recorder *recorder.Recorder
 	Tracker  *opendenials.Tracker
-	Networks *opendenials.PodNetworks
+	Nodes    *opendenials.KnownNodes
 }
 
-func followNetworks(ctx context.Context, m modules) error {
-	m.Networks.Follow(ctx, m.Tables)
+func followNodes(ctx context.Context, m modules) error {
+	m.Nodes.Follow(ctx, m.Tables)
 	return nil
 }
 
