@@ -44,6 +44,8 @@ func TestLivingUnderEnforcement(t *testing.T) {
 
 const listDenials = "weir flows denied --live"
 
+var allowCommand = regexp.MustCompile(`weir policy suggest .*`)
+
 func eventsOf(pod *lab.AttachedPod) string {
 	return fmt.Sprintf("kubectl -n %s describe pod %s | grep PolicyDenied", pod.Namespace, pod.Name)
 }
@@ -67,7 +69,7 @@ func (s *enforced) eventsMendDenials(t *testing.T) {
 	assert.Contains(t, s.denialMetrics(t, 1), `{source_namespace="shop"} 1`)
 
 	// No call is repeated before the list is empty, as with a nightly job.
-	for _, command := range regexp.MustCompile(`weir policy suggest .*`).FindAllString(events, -1) {
+	for _, command := range allowCommand.FindAllString(events, -1) {
 		s.run(t, 0, command+" | kubectl apply -f -")
 	}
 	s.await(t, listDenials, "^0 open denials")
@@ -80,13 +82,12 @@ func (s *enforced) eventsMendDenials(t *testing.T) {
 }
 
 func (s *enforced) commandsAllowWhatTheyShow(t *testing.T) {
-	printed := regexp.MustCompile(`weir policy suggest .*`)
 	web, cache := s.deployIsolated(t, "web"), s.deployIsolated(t, "cache")
 	proxy := s.deploy(t, 0, "network", "proxy")
 	wanted, foreign := cache.Addresses[0], s.db.Addresses[0]
 
 	require.False(t, s.reaches(web, wanted))
-	ofEvent := printed.FindString(s.await(t, eventsOf(web)+" | grep shop/cache", "shop/cache on 80/TCP"))
+	ofEvent := allowCommand.FindString(s.await(t, eventsOf(web)+" | grep shop/cache", "shop/cache on 80/TCP"))
 
 	// These come after the Event, or have no end in the namespace of the list.
 	for _, to := range []netip.Addr{foreign, beyondNode} {
@@ -94,7 +95,7 @@ func (s *enforced) commandsAllowWhatTheyShow(t *testing.T) {
 	}
 	require.False(t, s.reaches(proxy, wanted))
 	require.False(t, s.reaches(proxy, foreign))
-	ofList := printed.FindString(s.run(t, 0, "{ "+listDenials+" -n shop || true; } | grep -A1 ^network/proxy"))
+	ofList := allowCommand.FindString(s.run(t, 0, "{ "+listDenials+" -n shop || true; } | grep -A1 ^network/proxy"))
 
 	s.run(t, 0, ofEvent+" | kubectl apply -f -; "+ofList+" | kubectl apply -f -")
 	s.Boxes[0].Eventually("the shown calls pass", func() bool { return s.reaches(web, wanted) && s.reaches(proxy, wanted) })

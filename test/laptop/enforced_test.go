@@ -92,6 +92,10 @@ func newEnforced(t *testing.T, env *testutils.Env) *enforced {
 func (s *enforced) restartAgent(t *testing.T, b *box.Box, flags ...string) {
 	b.Record.AgentArgs = append(b.Record.AgentArgs, flags...)
 	require.NoError(t, b.KillAgent())
+	s.startAgent(t, b)
+}
+
+func (s *enforced) startAgent(t *testing.T, b *box.Box) {
 	require.NoError(t, b.StartAgent())
 	require.NoError(t, box.WaitReady(b.Socket()))
 }
@@ -157,17 +161,23 @@ func (s *enforced) lookUp(t *testing.T, from *lab.AttachedPod, name string) neti
 // jobName is that of the only workload that is a Job, and no Deployment.
 const jobName = "migrate"
 
-// schedule creates the only pod of a workload, and returns its UID.
-func (s *enforced) schedule(t *testing.T, node, namespace, name string) string {
+// onlyPodOf returns the labels and the owner of the only pod of a workload.
+func onlyPodOf(name string) (metadata string) {
 	owner := "apiVersion: apps/v1, kind: ReplicaSet, name: " + name + "-5d8b8ccc4"
 	if name == jobName {
 		owner = "apiVersion: batch/v1, kind: Job, name: " + name
 	}
+	return fmt.Sprintf("labels: {app: %s, pod-template-hash: 5d8b8ccc4}, ownerReferences: [{%s, uid: a, controller: true}]", name, owner)
+}
 
+// schedule creates the only pod of a workload, and returns its UID.
+func (s *enforced) schedule(t *testing.T, node, namespace, name string) string {
+	return s.scheduleWith(t, node, namespace, name, onlyPodOf(name))
+}
+
+func (s *enforced) scheduleWith(t *testing.T, node, namespace, name, metadata string) string {
 	code, text := s.server.Do("POST", "/api/v1/namespaces/"+namespace+"/pods", fmt.Sprintf(`---
-{metadata: {name: %s, labels: {app: %[1]s, pod-template-hash: 5d8b8ccc4},
-    ownerReferences: [{%s, uid: a, controller: true}]},
-  spec: {nodeName: %s, containers: [{name: c, image: c}]}}`, name, owner, node))
+{metadata: {name: %s, %s}, spec: {nodeName: %s, containers: [{name: c, image: c}]}}`, name, metadata, node))
 	require.Equal(t, http.StatusCreated, code, text)
 
 	var pod corev1.Pod
@@ -183,8 +193,13 @@ func (s *enforced) reportRunning(t *testing.T, namespace, name string, addr neti
 
 // deploy does the work of the controllers and the kubelet, and returns when both nodes know the pod.
 func (s *enforced) deploy(t *testing.T, node int, namespace, name string) *lab.AttachedPod {
+	return s.deployWith(t, node, namespace, name, onlyPodOf(name))
+}
+
+func (s *enforced) deployWith(t *testing.T, node int, namespace, name, metadata string) *lab.AttachedPod {
 	b := s.Boxes[node]
-	pod, err := b.PreparePod(lab.Pod{Namespace: namespace, Name: name, UID: s.schedule(t, s.nodes[node].Name, namespace, name)})
+	uid := s.scheduleWith(t, s.nodes[node].Name, namespace, name, metadata)
+	pod, err := b.PreparePod(lab.Pod{Namespace: namespace, Name: name, UID: uid})
 	require.NoError(t, err)
 	b.Eventually(name+" starts", func() bool { return b.Attach(t.Context(), pod) == nil })
 	b.Serve(pod.Netns, tcp80)

@@ -1,0 +1,132 @@
+package laptop
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/test/kube/apiserver"
+)
+
+func TestADenialIsOpenWhileTheNextCallWouldFail(t *testing.T) {
+	s := newEnforced(t, testutils.Kernel(t, apiserver.Needs()...))
+
+	t.Run("a later success closes the denials of a name and of its bare address", s.successCloses)
+	t.Run("a head does not stand in for its replaced worker", s.rolesStayApart)
+	t.Run("a deleted Job with a generated name is gone", s.generatedJobGoes)
+	t.Run("task pods that fail in a row keep one denial open until the repair", s.failingTasksStay)
+	t.Run("calls to a removed node do not count, also after a restart", s.removedNodeDoesNotCount)
+}
+
+// requireOpen waits until the list, the status and the metric of both nodes have a number of denials.
+func (s *enforced) requireOpen(t *testing.T, count int) (list string) {
+	t.Helper()
+	list = s.await(t, listDenials, fmt.Sprintf("(?m)^%d open denial", count))
+
+	// The list has made the agents judge again.
+	const sum = " | awk '{sum += $NF} END {print sum + 0}'"
+	s.run(t, 0, "weir status --live | grep -o 'open denials: [0-9]*'"+sum, fmt.Sprintf("^%d\n", count))
+	s.run(t, 0, "echo '"+s.denialMetrics(t, 0)+"\n"+s.denialMetrics(t, 1)+"'"+sum, fmt.Sprintf("^%d\n", count))
+	return list
+}
+
+// remove deletes a pod, and returns when both nodes know that.
+func (s *enforced) remove(t *testing.T, node int, pod *lab.AttachedPod) {
+	require.NoError(t, s.Boxes[node].Detach(t.Context(), pod))
+	s.run(t, 0, fmt.Sprintf("kubectl -n %s delete --force pod %s", pod.Namespace, pod.Name))
+	for _, b := range s.Boxes {
+		s.await(t, fmt.Sprintf("weir why --socket %s %s/%s vault/db:80", b.Socket(), pod.Namespace, pod.Name), "^weir: ")
+	}
+}
+
+func ownedBy(kind, name string) string {
+	return fmt.Sprintf("ownerReferences: [{apiVersion: example.com/v1, kind: %s, name: %s, uid: a, controller: true}]", kind, name)
+}
+
+func (s *enforced) successCloses(t *testing.T) {
+	api := s.deploy(t, 0, "shop", "api")
+	require.False(t, s.reaches(api, payments), "as after a lookup that a restarting agent has missed")
+	require.False(t, s.reaches(api, s.lookUp(t, api, "pay.example.test")))
+	s.requireOpen(t, 2)
+
+	s.server.Apply(`---
+{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: pay, namespace: shop},
+  spec: {endpointSelector: {matchLabels: {app: api}}, egress: [{toFQDNs: [{matchName: pay.example.test}]},
+    {toEntities: [cluster], toPorts: [{ports: [{port: "53", protocol: UDP}], rules: {dns: [{matchPattern: "*"}]}}]}]}}`)
+	s.Boxes[0].Eventually("the call passes", func() bool { return s.reaches(api, s.lookUp(t, api, "pay.example.test")) })
+
+	// This closes the address as its move would, but without waiting for the answer to expire.
+	s.run(t, 0, "kubectl -n shop delete cnp pay")
+	s.await(t, "weir why --live shop/api "+payments.String()+":80", "^.*: deny")
+	s.requireOpen(t, 0)
+
+	require.False(t, s.reaches(api, payments))
+	s.requireOpen(t, 1)
+	s.remove(t, 0, api)
+}
+
+func (s *enforced) rolesStayApart(t *testing.T) {
+	start := func(name, role string) *lab.AttachedPod {
+		return s.deployWith(t, 0, "blog", name, "labels: {app: ray, role: "+role+"}, "+ownedBy("RayCluster", "ml"))
+	}
+	start("head", "head")
+	worker := start("worker-1", "worker")
+	require.False(t, s.reaches(worker, s.db.Addresses[0]))
+
+	s.remove(t, 0, worker)
+	s.requireOpen(t, 0)
+	start("worker-2", "worker")
+	s.requireOpen(t, 1)
+
+	s.server.Apply(`---
+{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: workers, namespace: vault},
+  spec: {podSelector: {matchLabels: {app: db}}, ingress: [{from: [{namespaceSelector: {}, podSelector: {matchLabels: {role: worker}}}]}]}}`)
+	s.requireOpen(t, 0)
+}
+
+func (s *enforced) generatedJobGoes(t *testing.T) {
+	job := s.deployWith(t, 0, "blog", "hook-x7k2p-bq9zt", "labels: {job-name: hook-x7k2p}, "+ownedBy("Job", "hook-x7k2p"))
+	require.False(t, s.reaches(job, s.db.Addresses[0]))
+	s.requireOpen(t, 1)
+
+	s.remove(t, 0, job)
+	s.requireOpen(t, 0)
+}
+
+func (s *enforced) failingTasksStay(t *testing.T) {
+	for i, name := range []string{"ledger-sync-bq9ztx7k", "ledger-sync-m4wd82fp", "ledger-sync-zz5hj6rc"} {
+		task := s.deployWith(t, 0, "blog", name, "labels: {task: sync, run_id: "+name+"}")
+		require.False(t, s.reaches(task, s.db.Addresses[0]))
+		s.requireOpen(t, 1)
+
+		s.remove(t, 0, task)
+		s.requireOpen(t, min(i, 1))
+	}
+
+	s.run(t, 0, allowCommand.FindString(s.requireOpen(t, 1))+" | kubectl apply -f -")
+	s.requireOpen(t, 0)
+}
+
+func (s *enforced) removedNodeDoesNotCount(t *testing.T) {
+	scraper := s.deploy(t, 0, "shop", "gateway")
+	node := s.nodes[1].Uplink[0].Next()
+	s.addNode(t, "leaving", "10.98.0.0/24")
+	s.awaitAddress(t, 0, node)
+	require.False(t, s.reaches(scraper, node))
+	assert.Contains(t, s.requireOpen(t, 1), "shop/gateway -> remote-node")
+
+	s.run(t, 0, "kubectl delete node leaving")
+	s.await(t, "weir bpf ipcache --socket "+s.Boxes[0].Socket()+" | grep -cF "+node.String()+"/", "^0")
+	require.False(t, s.reaches(scraper, node))
+	s.requireOpen(t, 0)
+
+	require.NoError(t, s.Boxes[0].StopAgent()) // which saves its history
+	s.startAgent(t, s.Boxes[0])
+	s.run(t, 0, "weir flows history --live", `shop/gateway +remote-node .* denied`)
+	s.requireOpen(t, 0)
+	assert.NotContains(t, s.run(t, 0, "kubectl -n shop get events"), node.String())
+}
