@@ -37,6 +37,7 @@ metrics: {enabled: true, flows: true}
 relay: {enabled: true, serverSecret: clients, historyClaim: history}
 ui: {enabled: true, allowFrom: [default/app=login], hosts: [ops.example.com], tlsSecret: ui}
 proxy: {ownPod: false}
+rbac: {editPolicies: true}
 cni: {portmap: false}
 agent: {maxUnavailable: 10%, nodeSelector: {cni: weir}, settings: {cni-exclusive: false, conntrack-entries: 2000000, announce-table: 179}}
 `
@@ -135,7 +136,7 @@ func TestWrongValuesAreRefusedByName(t *testing.T) {
 
 // helm upgrade --reuse-values lacks the values that the former chart did not have. A null removes a value in the same way.
 func TestTheValuesOfTheFormerChartAreEnough(t *testing.T) {
-	const former = `{routing: null, hostPolicy: null, ipam: null, identityStore: null, agent: {healthPort: null}, operator: {taints: null}, metrics: {flowsPort: null, flows: `
+	const former = `{rbac: null, routing: null, hostPolicy: null, ipam: null, identityStore: null, agent: {healthPort: null}, operator: {taints: null}, metrics: {flowsPort: null, flows: `
 	assert.Equal(t, mustRender(t, ""), mustRender(t, former+"null}}"))
 	assert.Equal(t, mustRender(t, "metrics: {flows: true}"), mustRender(t, former+"true}}"))
 }

@@ -112,6 +112,16 @@ rules:
 - {verbs: [patch], apiGroups: [policy.networking.k8s.io], resources: [clusternetworkpolicies/status, adminnetworkpolicies/status, baselineadminnetworkpolicies/status]}
 - {verbs: [get], apiGroups: [rbac.authorization.k8s.io], resources: [clusterroles], resourceNames: [weir-operator]}
 ---
+# Source: weir/templates/team-roles.yaml
+# Kubernetes adds these rules to its role view, and so to edit and admin. Kinds without a namespace stay with the cluster's administrators.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: weir-view
+  labels: {rbac.authorization.k8s.io/aggregate-to-view: "true"}
+rules:
+- {verbs: [get, list, watch], apiGroups: [cilium.io], resources: [ciliumnetworkpolicies]}
+---
 # Source: weir/templates/history.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

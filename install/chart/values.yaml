@@ -129,6 +129,9 @@ ui:
   tlsSecret: ""  # with ca.crt, tls.crt and tls.key: port 443 admits each client with a certificate, such as a proxy in the host's network
   resources: {requests: {cpu: 10m, memory: 64Mi}}
 
+rbac:
+  editPolicies: false # the roles edit and admin may write the CiliumNetworkPolicies of their namespace
+
 # Metrics for Prometheus, on all addresses of the nodes and without authentication.
 metrics:
   enabled: false
@@ -137,5 +140,5 @@ metrics:
   flows: false # metrics of flows; independent of enabled
   flowsPort: 9965
   # alerts:
-  #   enabled: false # a PrometheusRule with Weir's alerts, and a PodMonitor for the agents; needs the Prometheus Operator
-  #   labels: {}     # by which your Prometheus selects both, such as {release: kube-prometheus-stack}
+  #   enabled: false # Weir's alerts and PodMonitors, for the Prometheus Operator
+  #   labels: {}     # by which your Prometheus selects them, such as {release: kube-prometheus-stack}
