@@ -26,6 +26,7 @@ func promtool(t *testing.T, input string, args ...string) {
 }
 
 // queries returns those of the dashboards, and those of the alerts without their thresholds.
+// It leaves out the alerts of several lines, which need other series than the agent's; install/testdata/alerts has their cases.
 func queries(t *testing.T) (all []string) {
 	variables := strings.NewReplacer("$instance", ".*", "$__rate_interval", "5m")
 	for _, name := range []string{"agent.json", "flows.json"} {
@@ -45,7 +46,7 @@ func queries(t *testing.T) (all []string) {
 	text, err := os.ReadFile(monitoring + "rules.yaml")
 	require.NoError(t, err)
 	alerts := regexp.MustCompile(`expr: (.*) [<>] [\d.]+\n`).FindAllStringSubmatch(string(text), -1)
-	require.Len(t, alerts, strings.Count(string(text), "- alert:"))
+	require.Len(t, alerts, strings.Count(string(text), "expr: ")-strings.Count(string(text), "expr: |"))
 	for _, m := range alerts {
 		all = append(all, m[1])
 	}
@@ -74,8 +75,6 @@ func (s *site) metrics(t *testing.T) {
 	require.NotContains(t, flows, "\nweir_endpoints")
 	promtool(t, agent, "check", "metrics")
 	promtool(t, flows, "check", "metrics")
-	promtool(t, "", "check", "rules", monitoring+"rules.yaml")
-	promtool(t, "", "test", "rules", "testdata/agent-down.yaml")
 
 	// Each series of the scrape grows from 0 to its value, and each query must return something.
 	type object = map[string]any

@@ -52,6 +52,12 @@ seccompProfile: {type: RuntimeDefault}
 {{ .Values.agent.healthPort | default 9880 | toString | replace "10256" "9880" }}
 {{- end }}
 
+{{/* The port of the metrics of flows; empty if they are off, or share the port of the agent's metrics. */}}
+{{- define "weir.flowsPort" -}}
+{{- $port := .Values.metrics.flowsPort | default 9965 | int }}
+{{- if and .Values.metrics.flows (ne $port (int .Values.metrics.agentPort)) }}{{ $port }}{{ end }}
+{{- end }}
+
 {{- define "weir.apiServer" -}}
 - {name: KUBERNETES_SERVICE_HOST, value: {{ quote .Values.apiServer.host }}}
 - {name: KUBERNETES_SERVICE_PORT, value: {{ quote .Values.apiServer.port }}}

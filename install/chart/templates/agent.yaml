@@ -56,7 +56,11 @@ spec:
         {{- include "weir.agent" . | nindent 8 }}
         resources: {{ include "weir.resources" (list .Values.agent.resources "100m" "256Mi" "128Mi") }}
         {{- if .Values.metrics.enabled }}
-        ports: [{name: metrics, containerPort: {{ .Values.metrics.agentPort }}}]
+        ports:
+        - {name: metrics, containerPort: {{ .Values.metrics.agentPort }}}
+        {{- with include "weir.flowsPort" . }}
+        - {name: flow-metrics, containerPort: {{ . }}}
+        {{- end }}
         {{- end }}
         readinessProbe: {httpGet: {host: 127.0.0.1, port: {{ include "weir.probePort" . }}, path: /readyz}, timeoutSeconds: 10, periodSeconds: 5}
         livenessProbe: {httpGet: {host: 127.0.0.1, port: {{ include "weir.probePort" . }}, path: /healthz}, timeoutSeconds: 10, periodSeconds: 30, failureThreshold: 10}

@@ -15,5 +15,17 @@ kind: PodMonitor
 metadata: {name: weir, namespace: {{ .Release.Namespace }}, labels: {{ $alerts.labels | default dict | toJson }}}
 spec:
   selector: {matchLabels: {app.kubernetes.io/name: weir}}
-  podMetricsEndpoints: [{port: metrics}]
+  podMetricsEndpoints:
+  - {port: metrics}
+  {{- if include "weir.flowsPort" . }}
+  - {port: flow-metrics}
+  {{- end }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata: {name: weir-operator, namespace: {{ .Release.Namespace }}, labels: {{ $alerts.labels | default dict | toJson }}}
+spec:
+  selector: {matchLabels: {app.kubernetes.io/name: weir-operator}}
+  podMetricsEndpoints:
+  - {port: metrics}
 {{- end }}

@@ -1,5 +1,5 @@
 # Cases for "promtool test rules". One job scrapes all annotated pods, and a value stands for a minute.
-rule_files: [../../../install/monitoring/rules.yaml]
+rule_files: [../../monitoring/rules.yaml]
 tests:
   - name: only a dead agent raises the alert, for as long as it is dead
     interval: 1m
@@ -28,3 +28,11 @@ tests:
       - {series: 'weir_restart_seconds{job="pods", instance="dead:9962"}', values: 2 stale _x4 2 stale _x4 2 stale _x4 2 stale}
     alert_rule_test:
       - {alertname: WeirAgentDown, eval_time: 18m, exp_alerts: *dead}
+
+  - name: a node that is removed some minutes after its shutdown raises none
+    interval: 1m
+    input_series:
+      - {series: 'up{job="pods", instance="removed:9962"}', values: 1x4 0x9 stale}
+      - {series: 'weir_restart_seconds{job="pods", instance="removed:9962"}', values: 2x4 stale}
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS{alertstate="firing"}[1h])', eval_time: 1h, exp_samples: []}
