@@ -130,7 +130,7 @@ ui:
   resources: {requests: {cpu: 10m, memory: 64Mi}}
 
 rbac:
-  editPolicies: false # the roles edit and admin may write the CiliumNetworkPolicies of their namespace
+  editPolicies: false # the role edit may write the CiliumNetworkPolicies of its namespace
 
 # Metrics for Prometheus, on all addresses of the nodes and without authentication.
 metrics:
