@@ -183,6 +183,7 @@ soak-parts: # list the parts of the soak: on a terminal with their descriptions,
 	for target in $(SOAK_PARTS); do sed -nE "s/^($$target):.* # /\1\t/p" $(MAKEFILE_LIST); done | expand -t 17
 
 soak-node: deps build # the long tests of one node: hundreds of restarts and of pods, and an upgrade from each release (root)
+	@test/kube/programs.sh prometheus
 	@$(LONG_TESTS) ./test/{addresses,chained,cni,differential,drift,faults,flows,hostpolicy,hubble,laptop,node,routes}
 
 soak-cluster: deps build kube # the long tests of several nodes and clusters (root)

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# programs.sh [node|specs|services|conformance|mcs|metallb|flannel|kuberouter|neighbours|edge|bench] installs the programs of the Kubernetes tests into a cache outside the tree and links them in its
+# programs.sh [node|specs|services|conformance|mcs|metallb|flannel|kuberouter|neighbours|edge|bench|prometheus] installs the programs of the Kubernetes tests into a cache outside the tree and links them in its
 # folder bin: Kubernetes, etcd, Helm and promtool; with "node" also containerd and the workloads of "make day";
 # with "specs" the upstream NetworkPolicy specs; with "services" the specs of Services; with "conformance" the suite of network-policy-api.
 # With "mcs" it builds the suite of the Multi-Cluster Services API, and installs the programs of its pods.
 # With "neighbours" it builds the AWS VPC CNI plugin and kube-network-policies. With "edge" it installs FRR and Traefik. With "bench" it builds a current etcd.
 # It also installs BIRD and Debian's containerd, and with "metallb" the controller and the speaker of MetalLB. With "flannel" it builds flannel.
-# With "kuberouter" it builds kube-router, by the newer Go that its module names, and installs ipset.
+# With "kuberouter" it builds kube-router, by the newer Go that its module names, and installs ipset. With "prometheus" it unpacks Debian's server.
 # Kubernetes, etcd and Helm come from conda-forge if micromamba is there, and otherwise from Go modules and Debian.
 # WEIR_KUBE_CACHE moves the cache. Delete the cache to remove everything.
 set -euo pipefail
@@ -63,6 +63,10 @@ promtool() {
 	apt-cache show prometheus &>/dev/null || apt-get update -qq
 	apt-cache show $package 2>/dev/null | grep ^Version: >/dev/null || package=prometheus
 	unpack "$1" $package promtool
+}
+
+prometheus() {
+	unpack "$1" prometheus prometheus
 }
 
 etcd() {
@@ -226,6 +230,7 @@ if [ "${1:-}" = node ]; then
 fi
 [ "${1:-}" != specs ] || cached upstream "$("$go" version; cat upstream/go.{mod,sum} upstream/*.go)"
 [ "${1:-}" != bench ] || cached current_etcd "$("$go" version; cat etcd/go.sum)"
+[ "${1:-}" != prometheus ] || cached prometheus "$(cat /etc/os-release)"
 [ "${1:-}" != flannel ] || cached flannel "$("$go" version; cat flannel/go.sum)"
 if [ "${1:-}" = kuberouter ]; then
 	cached kuberouter "$(cat kuberouter/go.{mod,sum})"

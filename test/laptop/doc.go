@@ -2,6 +2,7 @@
 //
 // The API server, its RBAC, two agents and the relay are real. A stand-in for the kubelet runs the commands of an exec
 // beside the agents. One test has chained agents, and a stand-in for a plugin that enforces NetworkPolicies itself.
+// In the soak, Debian's Prometheus scrapes the agents and evaluates the shipped alerts in real time.
 //
 // # Neighbours
 //
