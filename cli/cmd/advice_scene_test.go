@@ -124,9 +124,14 @@ func (s *adviceScene) suggest(flags ...string) string {
 	c.Flags().BoolVar(&o.Layout.DefaultDeny, "default-deny", false, "")
 	c.Flags().BoolVar(&o.Layout.PerNamespace, "per-namespace", false, "")
 	replace := c.Flags().Bool("replace", false, "")
+	groups := c.Flags().StringSlice("group-namespaces", nil, "")
 	require.NoError(s, c.ParseFlags(flags))
 	o.Layout.Grow = !*replace
 	o.Namespace = q.Namespace
+
+	var err error
+	o.Layout.Groups, err = parseGroups(*groups)
+	require.NoError(s, err)
 
 	in, err := recording.File{Name: s.record}.ReadSince(q.Since)
 	require.NoError(s, err)

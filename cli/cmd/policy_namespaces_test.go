@@ -218,6 +218,9 @@ func TestOnlyPublicPortsSelectAWorkload(t *testing.T) {
 	assert.NotContains(t, output, "has no recorded call")
 	assert.Contains(t, s.suggest("--live"), "0 files changed")
 	s.weir("policy", "lint", "policies")
+
+	s.saw(callsOfPreviews("pr-1", "pr-2"))
+	assert.Contains(t, s.suggest("--live", "--group-namespaces", "purpose=preview"), "stays open: to outside clients: shop/edge 443/TCP, shop/web 8080/TCP\n")
 }
 
 func TestANamespaceThatTheUserHasClosedGetsNoPolicy(t *testing.T) {
@@ -362,7 +365,9 @@ func TestAGroupReplacesThePoliciesOfItsMembers(t *testing.T) {
 	s.saw(callsOfPreviews("pr-1", "pr-2"))
 	flags := s.advised(s.suggest("--per-namespace"), `give (--group-namespaces \S+)`)
 
-	assert.Contains(t, s.suggest(flags...), "stays open: all calls between the namespaces with the label purpose=preview")
+	grouped := s.suggest(flags...)
+	assert.Contains(t, grouped, "stays open: all calls between the namespaces with the label purpose=preview")
+	assert.Regexp(t, `closes: calls into 3 namespaces.*: data, pr-1, pr-2\n`, grouped)
 	assert.Equal(t, []string{"policies/all-purpose-preview/namespace.yaml", "policies/data/namespace.yaml"}, s.files())
 
 	next := sceneApp("pr-3/api")

@@ -18,9 +18,14 @@ func fewOf(names []string) string {
 	return some(slices.Compact(slices.Sorted(slices.Values(names))), namesPerLine)
 }
 
-// namespacesWithPolicy returns those that are coarse, or else those that are tightened.
-func (m *maker) namespacesWithPolicy(areCoarse bool) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(m.coarse.policies)), func(namespace string) bool { return m.isCoarse(namespace) != areCoarse })
+// namespacesWithPolicy returns those that are coarse, or else those that are tightened. A group gives its members.
+func (m *maker) namespacesWithPolicy(areCoarse bool) (names []string) {
+	for namespace := range m.coarse.policies {
+		if m.isCoarse(namespace) == areCoarse {
+			names = append(names, m.nsGroups.membersOf(namespace)...)
+		}
+	}
+	return names
 }
 
 // listClosed says what the policies for whole namespaces close.
