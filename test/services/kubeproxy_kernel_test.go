@@ -118,10 +118,13 @@ func (k *kubeSite) clientIsWorld(backend end) {
 	k.site.await(k.allKinds(k.client), backend, forwarded)
 	require.NotContains(k, status(), "forwarded-clients")
 
-	admit("{fromEntities: [cluster]}")
-	k.unanswered(k.allKinds(k.client))
-	for _, w := range ways(k.n1, k.n1.addrs, nodePort) {
-		require.Equal(k, backend.name, k.ask(w).name, "the node itself is still of the cluster")
+	const ownNamespaceAndNodes = "{fromEndpoints: [{}]}, {fromEntities: [remote-node, kube-apiserver]}" // as "suggest --per-namespace" writes them
+	for _, rules := range []string{ownNamespaceAndNodes, "{fromEntities: [cluster]}"} {
+		admit(rules)
+		k.unanswered(k.allKinds(k.client))
+		for _, w := range ways(k.n1, k.n1.addrs, nodePort) {
+			require.Equal(k, backend.name, k.ask(w).name, "%s still admits the node itself", rules)
+		}
 	}
 
 	k.node.Write("policy.yaml", `{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: p, namespace: x}, spec: {podSelector: {},
