@@ -21,7 +21,7 @@ import (
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
-// firstWay is a user who follows the README on the workloads of testdata/firstway, and edits nothing.
+// firstWay is a user who follows the README on the workloads of testdata/firstway, with a policy for each workload, and edits nothing.
 type firstWay struct {
 	trial
 	shared string // with the folders res and ctl of the pods
@@ -40,7 +40,8 @@ func TestChainedFirstWay(t *testing.T) {
 	w.readme("rollout status")
 
 	w.t.Log(w.must(w.atHome("weir flows history --live")))
-	suggested := w.readme("policy suggest") + w.must(w.atHome("cat policies/*/*.yaml"))
+	perWorkload := strings.Replace(w.readmeScript("policy suggest"), "--per-namespace", "--shared", 1)
+	suggested := w.must(perWorkload) + w.must(w.atHome("cat policies/*/*.yaml"))
 	w.t.Log(suggested)
 	assert.Regexp(t, `no selector can last for the CronJob data/backup.* add a label`, suggested)
 	assert.NotRegexp(t, `/version|job-name|role:|toCIDR|fromCIDR|ipBlock`, suggested)
@@ -86,15 +87,23 @@ func TestChainedFirstWay(t *testing.T) {
 	w.readme("helm uninstall")
 }
 
-// readmeScript returns the README's command that has some words.
-func (w firstWay) readmeScript(words string) string {
+// readmeCommand returns the README's command that has some words, without its comment.
+func (w firstWay) readmeCommand(words string) string {
 	text, err := os.ReadFile(filepath.Join(tree, "README.md"))
 	require.NoError(w.t, err)
 	_, block, _ := strings.Cut(string(text), "test=TestTheReadmeFollowsThePageOfChainedMode")
 	line := regexp.MustCompile(`(?m)^.*` + words + `.*`).FindString(block)
 	require.NotEmpty(w.t, line, words)
-	w.t.Log(time.Now().UTC().Format(time.TimeOnly), line)
-	return w.atHome(line)
+
+	command, _, _ := strings.Cut(line, "#")
+	return strings.TrimSpace(command)
+}
+
+// readmeScript returns a script that runs that command in the user's folder.
+func (w firstWay) readmeScript(words string) string {
+	command := w.readmeCommand(words)
+	w.t.Log(time.Now().UTC().Format(time.TimeOnly), command)
+	return w.atHome(command)
 }
 
 func (w firstWay) readme(commands ...string) (out string) {

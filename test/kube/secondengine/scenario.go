@@ -5,6 +5,7 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -114,7 +115,8 @@ func (s *scenario) install(t *testing.T) {
 }
 
 func (s *scenario) suggest(t *testing.T) {
-	out := s.run(t, 0, readme(t, "policy suggest"))
+	// All workloads share a namespace, so only a policy for each of them denies the new clients.
+	out := s.run(t, 0, strings.Replace(readme(t, "policy suggest"), "--per-namespace", "--shared", 1))
 	s.run(t, 0, "grep -r '' policies --no-filename")
 
 	// Other warnings name every workload that is older than the record.
