@@ -1,4 +1,4 @@
-// Command app is the server and client of testdata/firstway. Each argument is KIND,NAME,ADDRESS[,NUMBER]. Each result is a line
+// Command app is the server and client that stands in for applications. Each argument is KIND,NAME,ADDRESS[,NUMBER]. Each result is a line
 // "MILLISECONDS POD NAME ok" or "MILLISECONDS POD NAME FAIL ERROR" in the folder $RES.
 package main
 
@@ -41,6 +41,14 @@ func main() {
 		case "once":
 			must(0, t.call(true))
 			return
+		case "need":
+			must(0, t.call(true))
+		case "announce":
+			listener := must(net.Listen("tcp", t.address))
+			t.announce(listener)
+			go serve(listener)
+		case "each":
+			go t.callEachMember()
 		case "serve":
 			go serve(must(net.Listen("tcp", t.address)))
 		case "serveudp":
