@@ -46,8 +46,10 @@
 //	SpecsOnFlannel    the NetworkPolicy specs, with the drop-in
 //	SpecsOnRouted     the same on routed veths with source rules, with the merged copy
 //	Failures          undoes failed installs and upgrades, with the folders of k3s
-//	FirstWay          follows the README from traffic to enforced policies
+//	FirstWay          follows the README from traffic to enforced policies, one for each workload
 //	BesideKubeRouter  the README and four repairs, while kube-router enforces NetworkPolicies too; secondengine/ has the steps
+//	Month             the README's policies for namespaces beside kube-router, through a month's changes, a tightening and the
+//	                  emergency switch. The commands and their output stay in transcript.txt, beside the logs
 //
 // "make test-ui" follows docs/ui.md, with nginx as the login proxy and Chromium as the browser. CLUSTER is WhileWeirOnlyAudits,
 // on flannel, or WithTwoFamilies, where Weir is the network.

@@ -26,6 +26,11 @@ data:
       errors
       kubernetes cluster.local
     }
+    test {
+      hosts {
+        192.0.2.1 api.payments.test old.tax.test cdn.flags.test api.crm.test hub.models.test login.sso.test updates.wiki.test
+      }
+    }
 ---
 apiVersion: v1
 kind: Service
@@ -43,6 +48,7 @@ spec:
   template:
     metadata: {labels: {k8s-app: kube-dns}}
     spec:
+      nodeSelector: {kubernetes.io/hostname: node1}
       containers:
         - name: main
           image: localhost/engine:1
