@@ -130,7 +130,7 @@ func (s *scene) missingRightsAreNamed(t *testing.T) {
 	s.run(t, 2, "weir policy lint --as ann", "cannot list .*networkpolicies", "the right to list namespaces in the whole cluster")
 	s.grant(t, "ann", "list", "pods")
 	for _, command := range []string{"status", "observe", "why shop/api shop/db:80", "sysdump", "policy suggest", "endpoint list", "log show --node n1"} {
-		s.run(t, 2, "weir "+command+asAnn, "the right to create pods/exec in the namespace network")
+		s.run(t, 2, "weir "+command+asAnn, "the right to create pods/exec in the namespace network", "an administrator runs this command")
 	}
 	s.grant(t, "ann", "create", "pods/exec") // without get, so WebSockets are refused
 	s.run(t, 0, "weir why shop/api shop/db:80"+asAnn)

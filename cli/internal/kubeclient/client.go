@@ -238,8 +238,11 @@ func (r right) explain(err error) error {
 
 	switch {
 	case IsForbidden(err):
-		cause := fmt.Errorf("you need the right to %s %s %s (%w)", r.verb, r.resource, where, err)
-		return diagnosis.WithFix(cause, "ask the cluster's administrator for it")
+		cause := fmt.Errorf("you lack the right to %s %s %s (%w)", r.verb, r.resource, where, err)
+		if r.resource == "pods/exec" {
+			return diagnosis.WithFix(cause, "that right equals root on the nodes, so an administrator runs this command")
+		}
+		return diagnosis.WithFix(cause, "ask an administrator to run this command")
 	case apierrors.IsUnauthorized(err):
 		return diagnosis.WithFix(fmt.Errorf("the API server does not accept your credentials (%w)", err), "log in again")
 	}
