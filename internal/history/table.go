@@ -80,6 +80,17 @@ func (t *Table) AddAll(rows []*Row) {
 	t.trim()
 }
 
+// Revise replaces each row for which a function returns another one. Rows that then have the same key are merged.
+func (t *Table) Revise(revised func(*Row) *Row) {
+	var all Set
+	for _, r := range t.set.rows {
+		row := *revised(r)
+		row.From, row.To = t.set.Intern(row.From), t.set.Intern(row.To)
+		all.Add(row)
+	}
+	t.rebuild(all.rows)
+}
+
 // sightings holds the bitmaps of Row.Days by the day of Row.Last.
 type sightings map[int64]uint64
 

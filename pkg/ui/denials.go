@@ -3,6 +3,7 @@ package ui
 import (
 	"cmp"
 
+	flowv1 "github.com/weirnet/weir/api/flow/v1"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/hubble/wire"
@@ -18,7 +19,7 @@ type pastDenial struct {
 // closedNotes say why a denied edge needs no action.
 var closedNotes = map[history.Review]string{
 	history.ReviewGone:       "was denied; a workload is gone",
-	history.ReviewUnknownPod: "was denied; no known pod",
+	history.ReviewUnknownPod: "was denied; no known pod or node",
 	history.ReviewDenyRule:   "by a deny rule",
 	history.ReviewOpen:       "denied over an hour ago",
 }
@@ -60,6 +61,9 @@ func (s *snapshot) closeDenials(edges wire.Map) map[string]string {
 	notes := map[string]string{}
 	for key, e := range edges {
 		d := cmp.Or(s.denials[key], s.denials[anyPort(key)])
+		if e.Denied > 0 && d.review == "" && s.hasRenamed(e) {
+			notes[e.Flow] = "was denied before its pod had a name"
+		}
 		if e.Denied == 0 || d.review == "" || d.isOpen {
 			continue
 		}
@@ -82,6 +86,15 @@ func (s *snapshot) closeDenials(edges wire.Map) map[string]string {
 		}
 	}
 	return notes
+}
+
+// hasRenamed reports whether the history has a pod of a ring's edge under another name. A flow is named only once,
+// while a row gets its workload when the node learns it.
+func (s *snapshot) hasRenamed(e *flowv1.Edge) bool {
+	key := keyOf(e)
+	isRenamed := func(c card) bool { return c.namespace != "" && !s.hasRows[c] }
+	isInRecord := s.isWhole && !e.Time.AsTime().After(s.Until)
+	return isInRecord && (isRenamed(clientOf(key)) || isRenamed(serverOf(key)))
 }
 
 // findWorking returns the name of an allowed row for each denied edge whose connection has also passed both ends.

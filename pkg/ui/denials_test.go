@@ -69,6 +69,15 @@ func TestOnlyOpenDenialsAreRed(t *testing.T) {
 	assert.Equal(t, "red", drawn(mended, mended.edgeOf(call(web, db, 80, denied(""), later)))[pair], "it was denied again")
 }
 
+func TestAFlowWhosePodWasNamedLaterIsNotRedBesideItsRow(t *testing.T) {
+	s := recordedAt(noon, call("shop/web", "shop/db", 80, denied(history.ReviewAllowed)))
+	nameless := call("shop/identity 270", "shop/db", 80, denied(""))
+	assert.Equal(t, "was denied before its pod had a name", drawn(s, s.edgeOf(nameless))["shop/identity 270 shop/db"])
+
+	fresh := call("shop/new", "shop/db", 80, denied(""), later)
+	assert.Equal(t, "red", drawn(s, s.edgeOf(fresh))["shop/new shop/db"], "the next record will have it")
+}
+
 func TestACallToADeletedPodLeavesAWorkingPairGreen(t *testing.T) {
 	deleted := func(r *history.Row) { r.To.Labels, r.Example.ToPod = nil, "shop/db-1" }
 	s := recordedAt(noon, call("shop/web", "shop/db", 80), call("shop/web", "shop/db", 80, denied(""), deleted))
@@ -86,7 +95,7 @@ func TestAPodIsNotDrawnAsTheOutside(t *testing.T) {
 	assert.Equal(t, map[string]string{
 		"shop/web shop/db":     "green",
 		"unknown-pod shop/db":  "green",
-		"shop/web unknown-pod": "was denied; no known pod",
+		"shop/web unknown-pod": "was denied; no known pod or node",
 		"world shop/web":       "green",
 	}, drawn(s, s.edgeOf(beforeAdoption), s.edgeOf(ofDepartedNode), s.edgeOf(onlyInRing), s.edgeOf(visitor)))
 }

@@ -56,6 +56,7 @@ type snapshot struct {
 	outside map[edgeKey]bool // of the edges that were recorded with an outside end: whether that is no pod
 
 	denials map[edgeKey]pastDenial
+	hasRows map[card]bool
 	working map[edgeKey]string // see findWorking
 
 	routine    map[edgeKey]string // the kinds of probes and scrapes
@@ -101,6 +102,7 @@ func newSnapshot(record *history.Record, span string) *snapshot {
 		ends:    map[*history.End]*flow.End{},
 		outside: map[edgeKey]bool{},
 		denials: map[edgeKey]pastDenial{},
+		hasRows: map[card]bool{},
 	}
 	s.isWhole = !slices.ContainsFunc(record.Nodes, func(n history.Coverage) bool { return n.Problem != "" && !n.Gone })
 
@@ -128,9 +130,10 @@ func newSnapshot(record *history.Record, span string) *snapshot {
 // addRow takes a row with its pods recognised, and as its node has recorded it, which is how the rings have it.
 func (s *snapshot) addRow(row, recorded *history.Row) {
 	s.rows[s.nameOf(row)] = row
-	if row.Outcome == history.Denied {
-		s.noteDenial(keyOf(s.edgeOf(row)), row)
-	}
+
+	own := keyOf(s.edgeOf(row))
+	s.hasRows[clientOf(own)], s.hasRows[serverOf(own)] = true, true
+	s.noteDenial(own, row)
 
 	if recorded.From.IsOutside() || recorded.To.IsOutside() || recorded.From.Forwarded {
 		key := keyOf(s.edgeOf(recorded))

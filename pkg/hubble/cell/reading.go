@@ -2,12 +2,18 @@ package cell
 
 import (
 	"context"
+	"net/netip"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/cilium/hive/cell"
 
+	"github.com/weirnet/weir/internal/history/recorder"
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/monitor"
+	"github.com/weirnet/weir/pkg/node"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // namesWait bounds the wait for names, so that an agent without its API server still reports drops.
@@ -29,6 +35,7 @@ type reading struct {
 	Known     podsKnown
 	Addresses *ipcache.IPCache
 	Recorded  *recordedNode
+	Recorder  *recorder.Recorder
 }
 
 // readEvents leaves the events in the kernel until their pods can be named, because a flow gets its names only once.
@@ -46,5 +53,32 @@ func readEvents(ctx context.Context, m reading) error {
 	if ctx.Err() != nil {
 		return nil
 	}
+
+	var naming sync.WaitGroup
+	defer naming.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	if waiting.Err() != nil {
+		naming.Go(func() { m.nameRowsLater(ctx) })
+	}
 	return m.Events.Run(ctx)
+}
+
+// nameRowsLater completes the rows of the history once the pods are known.
+func (m reading) nameRowsLater(ctx context.Context) {
+	select {
+	case <-m.Known:
+	case <-ctx.Done():
+		return
+	}
+	_ = m.Addresses.WaitSynced(ctx) // as in readEvents
+
+	rows := m.Recorded.rows
+	m.Recorder.NamePods(ctx, func(name string, addr netip.Addr) *workload.Pod {
+		if namespace, name, isNamed := strings.Cut(name, "/"); isNamed {
+			pod, _, _ := rows.Pod(rows.DB.ReadTxn(), namespace, name)
+			return pod
+		}
+		return node.PodOf(rows, m.Addresses.Lookup(addr))
+	})
 }
