@@ -11,13 +11,19 @@ import (
 	"github.com/weirnet/weir/pkg/spell"
 )
 
-// KeyPrefix begins each CallKey.
+// KeyPrefix begins each CallKey and CallerKey.
 const KeyPrefix = "call-"
 
 // CallKey identifies a call among those of its client, and shows nothing of the server.
 // It covers all labels of the server, so that a guess of the name alone cannot be checked against it.
 func (r *Row) CallKey() string {
 	sum := sha256.Sum256(fmt.Append(nil, r.To.Labels, r.Server(), r.To.Names, r.To.Prefix, r.Ports(), " ", r.RequestText()))
+	return fmt.Sprintf("%s%x", KeyPrefix, sum[:6])
+}
+
+// CallerKey identifies a client among those of its server, and shows nothing of it. --from takes it.
+func (r *Row) CallerKey() string {
+	sum := sha256.Sum256(fmt.Append(nil, r.From.Labels, r.From.Workload, r.Server()))
 	return fmt.Sprintf("%s%x", KeyPrefix, sum[:6])
 }
 
@@ -43,18 +49,24 @@ func (r *Row) CallName() string {
 // It returns "" if no end is a pod of this cluster. source is the flag that makes it read the same history, such as --live.
 // calls are results of CallName or CallKey; without any, the command takes all calls of the client.
 func (r *Row) AllowCommand(source string, calls ...string) string {
-	command := "weir policy suggest " + source + " --denied --for "
 	switch {
 	case r.From.Namespace() != "" && podname.Peer(r.Example.FromPod) == "":
-		command += shellWord(r.Client().String())
+		return suggestCommand(source, shellWord(r.Client().String()), calls)
 	case r.To.Namespace() == "":
 		return ""
 	case r.From.Prefix.IsSingleIP():
-		command += shellWord(r.Server().String()) + " --from " + r.From.Prefix.Addr().String()
-	default:
-		command += shellWord(r.Server().String()) + " --from " + shellWord(r.Caller())
+		return r.AdmitCommand(source, r.From.Prefix.Addr().String(), calls...)
 	}
+	return r.AdmitCommand(source, shellWord(r.Caller()), calls...)
+}
 
+// AdmitCommand is AllowCommand from the view of the server, which must be a pod. caller is the value of --from, as a word of the shell.
+func (r *Row) AdmitCommand(source, caller string, calls ...string) string {
+	return suggestCommand(source, shellWord(r.Server().String())+" --from "+caller, calls)
+}
+
+func suggestCommand(source, subject string, calls []string) string {
+	command := "weir policy suggest " + source + " --denied --for " + subject
 	if len(calls) > 0 {
 		command += " --to " + strings.Join(slices.Compact(slices.Sorted(slices.Values(calls))), ",")
 	}

@@ -63,7 +63,8 @@ func (s *enforced) eventsMendDenials(t *testing.T) {
 	events := s.await(t, eventsOf(api), "pay.example.test on 80/TCP") + s.await(t, eventsOf(mailer), "another namespace on 80/TCP")
 
 	assert.NotRegexp(t, `vault|\bdb\b|n2|`+regexp.QuoteMeta(s.db.Addresses[0].String()), s.run(t, 0, "kubectl -n shop get events -o yaml"))
-	s.run(t, 0, "kubectl -n vault get events", "No resources")
+	s.await(t, eventsOf(s.db), "calls from another namespace on 80/TCP")
+	assert.NotRegexp(t, `shop|mailer|\bn1\b|`+regexp.QuoteMeta(mailer.Addresses[0].String()), s.run(t, 0, "kubectl -n vault get events -o yaml"))
 	s.run(t, 1, listDenials, "shop/api -> pay.example.test 80/TCP, at egress", "shop/mailer -> vault/db 80/TCP, at ingress", "2 open denials")
 	assert.NotContains(t, s.run(t, 0, "weir status --live", `(?s)n1: ok: .*open denials: 1;.*n2: .*open denials: 1;`), "all is well")
 	assert.Contains(t, s.denialMetrics(t, 1), `{source_namespace="shop"} 1`)

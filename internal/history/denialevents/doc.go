@@ -1,14 +1,15 @@
-// Package denialevents tells the owner of a pod that its calls are denied, by a Kubernetes Event.
+// Package denialevents tells the teams at both ends of a denied call, by Kubernetes Events.
 //
-// The Event is on the client, whichever end has denied. So the internet causes none, and a scan marks only the scanner.
+// The client gets one, whichever end has denied. The server gets one if it has denied a node or a pod of another
+// namespace, because its team cannot read the client's. The internet causes none.
 //
 // # Rules
 //
 //   - The tenant of a namespace reads its Events. So they name no pod, Service, policy or node of another namespace,
-//     and no path, which may hold a secret. The command has an opaque key for such a call.
+//     and no path, which may hold a secret. The command has an opaque key for such a call or client.
 //   - The command of an Event allows only the calls that the Event tells.
-//   - A workload gets three Events from a node in half an hour. Jobs and pods without an owner also share a limit for
-//     their namespace, because each of them is a workload of its own.
+//   - A workload gets three Events from a node in half an hour, and three more as a server. Jobs and pods without an
+//     owner also share a limit for their namespace, because each of them is a workload of its own.
 //
 // # After a restart
 //

@@ -39,16 +39,29 @@ type Writer struct {
 	failed  map[string]time.Time // by namespace
 }
 
-// written is an Event that counts towards the limits.
-type written struct {
-	at          time.Time
-	client      history.Workload
-	podUID      string
-	isRun       bool
-	connections map[string]bool
+// recipient is a workload as a client or as a server. Each role has its own limits, so callers cannot use up the Events about its own calls.
+type recipient struct {
+	history.Workload
+	isServer bool
+	isRun    bool
 }
 
-// Report writes an Event for each client that has a denial of which its recent Events do not tell.
+func (n notice) recipient() recipient {
+	if n.forServer {
+		return recipient{Workload: n.Server(), isServer: true, isRun: n.To.IsRun()}
+	}
+	return recipient{Workload: n.Client(), isRun: n.From.IsRun()}
+}
+
+// written is an Event that counts towards the limits.
+type written struct {
+	at        time.Time
+	recipient recipient
+	podUID    string
+	topics    map[string]bool
+}
+
+// Report writes an Event for each recipient that has a denial of which its recent Events do not tell.
 func (w *Writer) Report(ctx context.Context, open []opendenials.Denial) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
@@ -56,75 +69,88 @@ func (w *Writer) Report(ctx context.Context, open []opendenials.Denial) {
 	w.written = slices.DeleteFunc(w.written, func(e written) bool { return time.Since(e.at) >= window })
 	maps.DeleteFunc(w.failed, func(_ string, at time.Time) bool { return time.Since(at) >= retryAfter })
 
-	byClient := map[history.Workload][]opendenials.Denial{}
+	byRecipient := map[recipient][]notice{}
 	for _, d := range open {
-		if d.Pod != nil && d.Pod.UID != "" && time.Since(d.Last) < window {
-			byClient[d.Client()] = append(byClient[d.Client()], d)
+		for _, n := range noticesOf(d) {
+			if n.pod != nil && n.pod.UID != "" && time.Since(n.Last) < window {
+				byRecipient[n.recipient()] = append(byRecipient[n.recipient()], n)
+			}
 		}
 	}
 
+	// The clients come first, because one scan has many servers.
 	requests := 0
-	for _, denials := range byClient { // in random order, so that no client is always the last
-		news := w.newAmong(denials)
-		if len(news) > 0 && requests < perReport && ctx.Err() == nil {
-			requests++
-			w.write(ctx, forOneMessage(news))
+	for _, isServer := range []bool{false, true} {
+		for to, notices := range byRecipient { // in random order, so that none is always the last
+			if to.isServer != isServer || requests >= perReport || ctx.Err() != nil {
+				continue
+			}
+			if news := w.newAmong(to, notices); len(news) > 0 {
+				requests++
+				w.write(ctx, forOneMessage(news))
+			}
 		}
 	}
 }
 
-// newAmong returns the denials of a client that its next Event would tell; none if it may not get one now.
-func (w *Writer) newAmong(denials []opendenials.Denial) []opendenials.Denial {
-	client, isRun := denials[0].Client(), denials[0].From.IsRun()
-
+// newAmong returns the notices that the next Event of a recipient would tell; none if it may not get one now.
+func (w *Writer) newAmong(to recipient, notices []notice) []notice {
 	var own []written
 	ofRuns := 0
 	for _, e := range w.written {
-		if e.client == client {
+		other := e.recipient
+		if other == to {
 			own = append(own, e)
 		}
-		if isRun && e.isRun && e.client.Namespace == client.Namespace {
+		if to.isRun && other.isRun && other.Namespace == to.Namespace && other.isServer == to.isServer {
 			ofRuns++
 		}
 	}
 
-	if _, waits := w.failed[client.Namespace]; waits || len(own) >= perWorkload || ofRuns >= perRuns {
+	if _, waits := w.failed[to.Namespace]; waits || len(own) >= perWorkload || ofRuns >= perRuns {
 		return nil
 	}
 
 	// "kubectl describe" shows only a pod's own Events, so another pod gets one too. But the last is kept for a new connection.
 	isLast := len(own) == perWorkload-1
 	for _, e := range own {
-		denials = slices.DeleteFunc(denials, func(d opendenials.Denial) bool {
-			return e.connections[d.Connection()] && (isLast || e.podUID == d.Pod.UID)
+		notices = slices.DeleteFunc(notices, func(n notice) bool {
+			return e.topics[n.topic()] && (isLast || e.podUID == n.pod.UID)
 		})
 	}
-	return denials
+	return notices
 }
 
-func (w *Writer) write(ctx context.Context, denials []opendenials.Denial) {
-	first := denials[0]
+// topic is equal for the notices that would make the same Event. For a server, like clients count as one.
+func (n notice) topic() string {
+	if n.forServer {
+		return n.CallerKey() + " " + n.CallName()
+	}
+	return n.Connection()
+}
+
+func (w *Writer) write(ctx context.Context, notices []notice) {
+	first := notices[0]
 
 	// A namespace that is being deleted, or has a quota, refuses Events. The others need not wait for it.
-	if err := w.Create(ctx, newEvent(first.Pod, message(denials))); err != nil {
+	if err := w.Create(ctx, newEvent(first.pod, message(notices))); err != nil {
 		w.Log.Warn("Cannot write the Event of a denial; check that the agent may create events", "error", err)
 		if w.failed == nil {
 			w.failed = map[string]time.Time{}
 		}
-		w.failed[first.Pod.Namespace] = time.Now()
+		w.failed[first.pod.Namespace] = time.Now()
 		return
 	}
 
-	connections := map[string]bool{}
-	for _, d := range denials {
-		connections[d.Connection()] = true
+	topics := map[string]bool{}
+	for _, n := range notices {
+		topics[n.topic()] = true
 	}
 	w.written = append(w.written, written{
-		at:          time.Now(),
-		client:      first.Client(),
-		podUID:      first.Pod.UID,
-		isRun:       first.From.IsRun(),
-		connections: connections,
+		at:        time.Now(),
+		recipient: first.recipient(),
+		podUID:    first.pod.UID,
+		topics:    topics,
 	})
 }
 

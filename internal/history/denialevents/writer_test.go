@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"path"
 	"regexp"
 	"strings"
@@ -50,7 +51,7 @@ func denial(namespace, owner string, port int) opendenials.Denial {
 	row := &history.Row{Last: time.Now(), Example: history.Example{ToPod: "bank/ledger-0", Service: "bank/ledger", Rule: "bank/door"}}
 	row.From, row.To = endOf(namespace, owner), endOf("bank", "StatefulSet/ledger")
 	row.Protocol, row.Port = types.ProtoTCP, uint16(port)
-	return opendenials.Denial{Row: row, Pod: &workload.Pod{Namespace: namespace, Name: path.Base(owner), UID: "a"}}
+	return opendenials.Denial{Row: row, ClientPod: &workload.Pod{Namespace: namespace, Name: path.Base(owner), UID: "a"}}
 }
 
 // reportFor reports every ten seconds, and returns the number of Events by pod.
@@ -80,8 +81,8 @@ func TestAScanGetsThreeEventsInHalfAnHourAndACrashLoopOne(t *testing.T) {
 func TestAPodThatReplacesAnotherGetsAnEventButLeavesOneForANewConnection(t *testing.T) {
 	counts := new(server).reportFor(t, 10*time.Minute, func(round int) []opendenials.Denial {
 		d := denial("shop", "Deployment/web", 80+round/48)
-		d.Pod.Name = fmt.Sprint("web-", round/6)
-		d.Pod.UID = d.Pod.Name
+		d.ClientPod.Name = fmt.Sprint("web-", round/6)
+		d.ClientPod.UID = d.ClientPod.Name
 		return []opendenials.Denial{d}
 	})
 	assert.Equal(t, map[string]int{"web-0": 1, "web-1": 1, "web-8": 1}, counts)
@@ -111,10 +112,11 @@ func TestAMessageNamesNothingOfAnotherNamespaceAndNoPath(t *testing.T) {
 	d := denial("shop", "Deployment/web", 80)
 	d.Request = history.Request{Protocol: "HTTP", Method: "POST", Path: "/hooks/secret"}
 
-	assert.Equal(t, "Network policy denies calls to another namespace on 80/TCP (POST). To allow them, review and apply the output of: "+
-		"weir policy suggest --live --denied --for shop/deployment/web --to "+d.CallKey(), message([]opendenials.Denial{d}))
+	assert.Equal(t, "Network policy denies calls to another namespace on 80/TCP (POST). "+
+		"To allow them, an administrator reviews and applies the output of: "+
+		"weir policy suggest --live --denied --for shop/deployment/web --to "+d.CallKey(), message(noticesOf(d)))
 	assert.Regexp(t, `^call-[0-9a-f]{12}$`, d.CallKey())
-	assert.Contains(t, message([]opendenials.Denial{denial("bank", "Deployment/web", 80)}), "calls to bank/ledger on 80/TCP")
+	assert.Contains(t, message(noticesOf(denial("bank", "Deployment/web", 80))), "calls to bank/ledger on 80/TCP")
 }
 
 func TestTheCommandOfAnEventHasOnlyTheCallsThatItTells(t *testing.T) {
@@ -138,5 +140,66 @@ func TestTheCommandOfAnEventHasOnlyTheCallsThatItTells(t *testing.T) {
 }
 
 func TestTheNameOfAnOwnerStaysOneWordOfTheCommand(t *testing.T) {
-	assert.Contains(t, message([]opendenials.Denial{denial("shop", "Thing/it's; $HOME", 80)}), `--for 'shop/thing/it'\''s; $HOME'`)
+	assert.Contains(t, message(noticesOf(denial("shop", "Thing/it's; $HOME", 80))), `--for 'shop/thing/it'\''s; $HOME'`)
+}
+
+// atServer returns a denial by the ingress of the ledger.
+func atServer(from *history.End, port int) opendenials.Denial {
+	d := denial("", "", port)
+	d.From, d.Ingress = from, true
+	d.ClientPod, d.ServerPod = nil, &workload.Pod{Namespace: "bank", Name: "ledger-0", UID: "b"}
+	return d
+}
+
+func TestAServerHearsOfNodesAndOtherNamespacesButNotOfTheirNames(t *testing.T) {
+	const advice = ". To allow them, an administrator reviews and applies the output of: weir policy suggest --live --denied --for bank/statefulset/ledger"
+	request := atServer(endOf("shop", "Deployment/web"), 80)
+	request.Request = history.Request{Protocol: "HTTP", Method: "POST", Name: "secret.shop", Path: "/secret"}
+	atClient := atServer(endOf("shop", "Deployment/web"), 80)
+	atClient.Ingress = false
+	visitor := &history.End{Labels: []string{"reserved:world-ipv4"}, Prefix: netip.MustParsePrefix("192.0.2.1/32")}
+
+	for name, c := range map[string]struct {
+		denial opendenials.Denial
+		want   []string
+	}{
+		"another namespace": {request, []string{"Network policy denies calls from another namespace on 80/TCP (POST)" +
+			advice + " --from " + request.CallerKey() + " --to " + request.CallKey()}},
+		"a node": {atServer(&history.End{Labels: []string{"reserved:remote-node"}}, 80), []string{"Network policy denies calls from a node on 80/TCP" +
+			advice + " --from remote-node --to bank/statefulset/ledger:80/TCP"}},
+		"its own namespace":       {atServer(endOf("bank", "Deployment/web"), 80), nil},
+		"the internet":            {atServer(visitor, 80), nil},
+		"the client's own egress": {atClient, nil},
+	} {
+		s := new(server)
+		s.newWriter().Report(t.Context(), []opendenials.Denial{c.denial})
+
+		var messages []string
+		for _, e := range s.events {
+			messages = append(messages, e.Message)
+		}
+		assert.Equal(t, c.want, messages, name)
+	}
+}
+
+func TestCallersUseUpOnlyTheEventsOfTheServersRole(t *testing.T) {
+	s := new(server)
+	s.reportFor(t, window, func(round int) []opendenials.Denial {
+		open := []opendenials.Denial{atServer(endOf("shop", fmt.Sprint("Deployment/web", round)), 80)}
+		if round == 100 {
+			open = append(open, denial("bank", "StatefulSet/ledger", 80))
+		}
+		return open
+	})
+	require.Len(t, s.events, perWorkload+1)
+	assert.Contains(t, s.events[perWorkload].Message, "calls to bank/ledger")
+}
+
+func TestTaskPodsThatFailInARowCauseOneEventOnTheirServer(t *testing.T) {
+	counts := new(server).reportFor(t, window, func(round int) []opendenials.Denial {
+		d := atServer(endOf("airflow", ""), 80)
+		d.Example.FromPod = fmt.Sprint("airflow/task-", round)
+		return []opendenials.Denial{d}
+	})
+	assert.Equal(t, map[string]int{"ledger-0": 1}, counts)
 }

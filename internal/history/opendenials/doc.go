@@ -8,6 +8,10 @@
 //	                    |  |  '--Mark----------------> GetHistory
 //	                 Judge '-----Run-----------------> denialevents
 //
+// A denial is open while the next such call would fail. The Judge asks whether both ends will be there, and what the
+// policies say. The other rows give it Evidence: a later success, or further runs of a client whose pods are gone.
+// The rows of departed nodes have the same judge: a reader sends them to any agent (MarkForeign).
+//
 // In chained mode, another plugin may enforce the NetworkPolicies and drop a call before the server's node sees it.
 // So the client's node predicts the denials by Weir's policies at such a server. The call fails whichever engine
 // drops it, so the agent need not know whether there is one.
@@ -15,6 +19,7 @@
 // # Rules
 //
 //   - A row that was not judged, or cannot be, stays open.
+//   - Of the runs of a series, only those with a running pod and the newest one have open denials.
 //   - A review has a time limit, within which the clients take turns. So a scan delays only its own rows.
 //   - While the last hour has no denial, nothing runs, unless denials are predicted.
 package opendenials

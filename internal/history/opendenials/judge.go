@@ -56,7 +56,12 @@ func (j Judge) Judge(row *history.Row, evidence Evidence) Verdict {
 	if review == history.ReviewOpen && slices.ContainsFunc(searched, isAllowed) {
 		review = history.ReviewAllowed
 	}
-	return Verdict{Review: review, Pod: client.pod, Searched: searched}
+	return Verdict{
+		Review:    review,
+		ClientPod: client.pod,
+		ServerPod: server.pod,
+		Searched:  searched,
+	}
 }
 
 // mayCallAgain reports whether a further call like that of the row is to be expected.

@@ -34,7 +34,8 @@ type Recorder interface {
 // Verdict is the result of judging a row again.
 type Verdict struct {
 	Review history.Review
-	Pod    *workload.Pod // the client, or a replica of it; nil: there is no such object
+	// The pods of the ends, or replicas of them; nil: there is no such object.
+	ClientPod, ServerPod *workload.Pod
 	// Searched has the result of Row.SearchedNames.
 	Searched []string
 }
@@ -45,7 +46,7 @@ type JudgeFunc func(*history.Row, Evidence) Verdict
 // Denial is an open one.
 type Denial struct {
 	*history.Row
-	Pod *workload.Pod // as in Verdict; also nil until the row is judged
+	ClientPod, ServerPod *workload.Pod // as in Verdict; also nil until the row is judged
 }
 
 type datedVerdict struct {
@@ -53,6 +54,7 @@ type datedVerdict struct {
 	judged  time.Time
 	attempt time.Time // the last one of the row at that time
 	memory  memory
+	named   *history.Row // the row with the names that other rows have for its pods
 }
 
 // Tracker is safe for concurrent use.
@@ -115,6 +117,28 @@ func (t *Tracker) Mark(record *history.Record) {
 
 	verdicts, _ := t.review(record.Since, answerBudget)
 	t.addPredicted(record)
+	mark(record, verdicts)
+}
+
+// MarkForeign gives reviews to the denied rows of nodes that cannot answer. It uses none of this node's rows, so all agents agree.
+func (t *Tracker) MarkForeign(record *history.Record) {
+	denied := slices.DeleteFunc(slices.Clone(record.Rows()), func(r *history.Row) bool { return !isDenied(r) })
+	calls := newCallIndex(record.Rows(), denied)
+
+	begin := time.Now()
+	verdicts := map[history.Key]datedVerdict{}
+	for _, row := range denied {
+		if time.Since(begin) > answerBudget {
+			break
+		}
+		verdicts[row.Key] = datedVerdict{Verdict: t.judge(row, calls.evidence(row, &memory{}))}
+	}
+
+	closeSearchedNames(denied, verdicts)
+	mark(record, verdicts)
+}
+
+func mark(record *history.Record, verdicts map[history.Key]datedVerdict) {
 	for _, row := range record.Rows() {
 		if review := verdicts[row.Key].Review; review != "" {
 			marked := *row
@@ -161,12 +185,12 @@ func (t *Tracker) review(since time.Time, budget time.Duration) (_ map[history.K
 		v := t.verdicts[row.Key]
 		evidence := calls.evidence(row, &v.memory)
 		evidence.IsCurrent = t.isCurrent(row)
-		v.Verdict = t.judge(row, evidence)
+		v.Verdict = t.judge(v.named, evidence)
 		v.judged, v.attempt = time.Now(), row.Last
 		t.verdicts[row.Key] = v
 	}
 
-	t.closeSearchedNames(denied)
+	closeSearchedNames(denied, t.verdicts)
 
 	recent := slices.DeleteFunc(denied, func(r *history.Row) bool { return begin.Sub(r.Last) > history.DenialLifetime })
 	t.open.Store(new(t.openAmong(recent)))
@@ -174,14 +198,14 @@ func (t *Tracker) review(since time.Time, budget time.Duration) (_ map[history.K
 }
 
 // closeSearchedNames leaves one denial open for a name, and none for the queries that a resolver has made from it.
-func (t *Tracker) closeSearchedNames(denied []*history.Row) {
+func closeSearchedNames(denied []*history.Row, verdicts map[history.Key]datedVerdict) {
 	queries := history.Queries(denied)
 	for _, row := range denied {
-		v := t.verdicts[row.Key]
+		v := verdicts[row.Key]
 		isDeniedToo := func(name string) bool { return queries[history.Query{Client: row.Client(), Name: name}] }
 		if v.Review == history.ReviewOpen && slices.ContainsFunc(v.Searched, isDeniedToo) {
 			v.Review = history.ReviewAllowed
-			t.verdicts[row.Key] = v
+			verdicts[row.Key] = v
 		}
 	}
 }
@@ -199,7 +223,9 @@ func (t *Tracker) loadDenied(rows []*history.Row) (denied []*history.Row) {
 		case !isDenied(row):
 		case recognised.StillDenied():
 			denied = append(denied, row)
-			t.verdicts[row.Key] = former[row.Key]
+			v := former[row.Key]
+			v.named = recognised
+			t.verdicts[row.Key] = v
 		default:
 			t.verdicts[row.Key] = datedVerdict{Verdict: Verdict{Review: history.ReviewUnknownPod}}
 		}
@@ -244,9 +270,9 @@ func (t *Tracker) openAmong(rows []*history.Row) (open []Denial) {
 		if v.Review != "" && v.Review != history.ReviewOpen {
 			continue
 		}
-		if name := row.Connection(); !listed[name] {
+		if name := v.named.Connection(); !listed[name] {
 			listed[name] = true
-			open = append(open, Denial{row, v.Pod})
+			open = append(open, Denial{v.named, v.ClientPod, v.ServerPod})
 		}
 	}
 	return open

@@ -20,6 +20,7 @@ type workload = history.Workload
 // directory has the workloads of a record.
 type directory struct {
 	workloads        map[workload]bool
+	byCallerKey      map[string]workload // the clients that were not allowed
 	defaultNamespace string
 
 	place, advice string // for the error about a workload that it lacks
@@ -28,6 +29,7 @@ type directory struct {
 func newDirectory(rows []*history.Row, defaultNamespace string) directory {
 	d := directory{
 		workloads:        map[workload]bool{},
+		byCallerKey:      map[string]workload{},
 		defaultNamespace: defaultNamespace,
 		place:            "the record",
 		advice:           "weir flows history lists those that it has",
@@ -35,6 +37,9 @@ func newDirectory(rows []*history.Row, defaultNamespace string) directory {
 	for _, r := range rows {
 		d.workloads[r.Client()] = true
 		d.workloads[r.Server()] = true
+		if r.Outcome != history.Allowed && r.From.Namespace() != "" {
+			d.byCallerKey[r.CallerKey()] = r.Client()
+		}
 	}
 	delete(d.workloads, workload{})
 	return d
@@ -137,6 +142,8 @@ func (d directory) findCallers(texts []string) (callers, error) {
 			c.blocks = append(c.blocks, netip.PrefixFrom(addr, addr.BitLen()))
 		} else if block, err := netip.ParsePrefix(text); err == nil {
 			c.blocks = append(c.blocks, block)
+		} else if w, isKey := d.byCallerKey[text]; isKey {
+			c.workloads[w] = true
 		} else if w, err := d.find(text); err == nil {
 			c.workloads[w] = true
 		} else {
