@@ -1,6 +1,7 @@
 package laptop
 
 import (
+	"encoding/json"
 	"fmt"
 	"testing"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
@@ -20,17 +22,44 @@ func TestADenialIsOpenWhileTheNextCallWouldFail(t *testing.T) {
 	t.Run("a deleted Job with a generated name is gone", s.generatedJobGoes)
 	t.Run("task pods that fail in a row keep one denial open until the repair", s.failingTasksStay)
 	t.Run("calls to a removed node do not count, also after a restart", s.removedNodeDoesNotCount)
+	t.Run("the server's team hears of a denial, and an administrator mends it from that Event", s.serverTeamHears)
+	t.Run("an agent that has waited for the API server names its rows later", s.lateStartNamesRows)
+	t.Run("the list and the map judge the denials of a departed node again", s.departedDenialsClose)
 }
 
-// requireOpen waits until the list, the status and the metric of both nodes have a number of denials.
+// requireOpen waits until the list has a number of denials, and compares the status, the metric and the map with it.
 func (s *enforced) requireOpen(t *testing.T, count int) (list string) {
 	t.Helper()
-	list = s.await(t, listDenials, fmt.Sprintf("(?m)^%d open denial", count))
+	list = s.requireListed(t, count)
 
 	// The list has made the agents judge again.
 	const sum = " | awk '{sum += $NF} END {print sum + 0}'"
 	s.run(t, 0, "weir status --live | grep -o 'open denials: [0-9]*'"+sum, fmt.Sprintf("^%d\n", count))
 	s.run(t, 0, "echo '"+s.denialMetrics(t, 0)+"\n"+s.denialMetrics(t, 1)+"'"+sum, fmt.Sprintf("^%d\n", count))
+	return list
+}
+
+// requireListed is requireOpen for the list and the map alone.
+func (s *enforced) requireListed(t *testing.T, count int) (list string) {
+	t.Helper()
+	list = s.await(t, listDenials, fmt.Sprintf("(?m)^%d open denial", count))
+
+	// A new server has no older record.
+	text := s.run(t, 0, `rm -f ui.log; weir ui --live >ui.log 2>&1 & trap "kill $!" EXIT
+		until address=$(grep -so 'http://[^ ]*' ui.log); do sleep 0.02; done; curl -sf ${address}api/map`)
+	var drawn struct {
+		Edges  []struct{ Flow, Denied string }
+		Closed map[string]string
+	}
+	require.NoError(t, json.Unmarshal([]byte(text), &drawn))
+
+	red := 0
+	for _, e := range drawn.Edges {
+		if e.Denied != "0" && drawn.Closed[e.Flow] == "" {
+			red++
+		}
+	}
+	require.Equal(t, count, red, text)
 	return list
 }
 
@@ -129,4 +158,61 @@ func (s *enforced) removedNodeDoesNotCount(t *testing.T) {
 	s.run(t, 0, "weir flows history --live", `shop/gateway +remote-node .* denied`)
 	s.requireOpen(t, 0)
 	assert.NotContains(t, s.run(t, 0, "kubectl -n shop get events"), node.String())
+}
+
+func (s *enforced) serverTeamHears(t *testing.T) {
+	server := s.deploy(t, 1, "network", "backend")
+	s.server.Apply(`---
+{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: closed, namespace: network}, spec: {podSelector: {}}}`)
+	wanted, other := s.deploy(t, 0, "blog", "controller"), s.deploy(t, 0, "blog", "intruder")
+	s.await(t, "weir why --live blog/controller network/backend:80", "^.*: deny")
+	s.Boxes[1].Settle()
+
+	require.False(t, s.reaches(wanted, server.Addresses[0]))
+	event := s.await(t, eventsOf(server), "denies calls from another namespace on 80/TCP. To allow them, an administrator")
+	assert.NotRegexp(t, "blog|controller", event)
+	require.False(t, s.reaches(other, server.Addresses[0]))
+
+	command := allowCommand.FindString(event)
+	s.grant(t, "team", "list", "pods")
+	s.run(t, 2, command+" --as team --agent-namespace network", "an administrator runs this command")
+
+	s.run(t, 0, command+" | kubectl apply -f -")
+	s.Boxes[0].Eventually("the call passes", func() bool { return s.reaches(wanted, server.Addresses[0]) })
+	assert.Contains(t, s.requireOpen(t, 1), "blog/intruder")
+	s.remove(t, 0, other)
+}
+
+func (s *enforced) lateStartNamesRows(t *testing.T) {
+	client, node := s.deploy(t, 0, "blog", "early"), s.Boxes[1]
+	box.Sh(t, node.Node(), "nft 'table ip cut { chain out { type filter hook output priority 0; tcp dport 6443 reject with tcp reset; }; }'")
+	require.NoError(t, node.StopAgent())
+	require.NoError(t, node.StartAgent())
+
+	require.False(t, s.reaches(client, s.db.Addresses[0]))
+	s.await(t, "weir observe --since 1m --socket "+node.Socket(), client.Addresses[0].String()+".* denied")
+	box.Sh(t, node.Node(), "nft delete table ip cut")
+	require.NoError(t, box.WaitReady(node.Socket()))
+
+	s.await(t, listDenials, `blog/early -> vault/db 80/TCP.*\n.*--for blog/deployment/early `)
+	require.False(t, s.reaches(client, s.db.Addresses[0]))
+	s.requireOpen(t, 1)
+	s.remove(t, 0, client)
+}
+
+func (s *enforced) departedDenialsClose(t *testing.T) {
+	s.startHistoryOperator(t, s.server.Admin)
+	s.await(t, "kubectl get weirhistories", "n1")
+	s.restartAgent(t, s.Boxes[0], "--history-copy")
+	require.False(t, s.reaches(s.deploy(t, 0, "shop", "scanner"), s.db.Addresses[0]))
+	s.requireOpen(t, 1)
+
+	require.NoError(t, s.Boxes[0].StopAgent())
+	s.scheduleWith(t, "n2", "shop", "scanner-2", onlyPodOf("scanner"))
+	s.run(t, 0, "kubectl delete node n1; kubectl delete pod -A --force --field-selector spec.nodeName=n1")
+	list := s.requireListed(t, 1)
+	assert.NotContains(t, list, "not judged again")
+
+	s.run(t, 0, allowCommand.FindString(list)+" | kubectl apply -f -")
+	s.requireListed(t, 0)
 }

@@ -828,6 +828,7 @@ type ExplainRequest struct {
 	Event         string `protobuf:"bytes,2,opt,name=event,proto3" json:"event,omitempty"`
 	AnyNode       bool   `protobuf:"varint,3,opt,name=any_node,json=anyNode,proto3" json:"any_node,omitempty"` // predict that node's verdict instead
 	Draft         string `protobuf:"bytes,4,opt,name=draft,proto3" json:"draft,omitempty"`                     // policies in YAML, with which the connection is judged once more
+	History       []byte `protobuf:"bytes,5,opt,name=history,proto3" json:"history,omitempty"`                 // in place of all others: rows of nodes that cannot answer, in the form of GetHistory
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -890,6 +891,13 @@ func (x *ExplainRequest) GetDraft() string {
 	return ""
 }
 
+func (x *ExplainRequest) GetHistory() []byte {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
 type ExplainResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Event         string                 `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"`                                   // the flow in the JSON form of GET /flow
@@ -900,6 +908,7 @@ type ExplainResponse struct {
 	Changes       []string               `protobuf:"bytes,6,rep,name=changes,proto3" json:"changes,omitempty"`                               // the smallest changes that would reverse verdict_now
 	Judgements    []*Judgement           `protobuf:"bytes,7,rep,name=judgements,proto3" json:"judgements,omitempty"`                         // of each end that can be judged again, also a pod of another node
 	DraftVerdict  string                 `protobuf:"bytes,8,opt,name=draft_verdict,json=draftVerdict,proto3" json:"draft_verdict,omitempty"` // allow or deny, by those ends, with the draft beside the present policies; empty: not known
+	History       []byte                 `protobuf:"bytes,9,opt,name=history,proto3" json:"history,omitempty"`                               // the denied rows of the request, with their reviews
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -988,6 +997,13 @@ func (x *ExplainResponse) GetDraftVerdict() string {
 		return x.DraftVerdict
 	}
 	return ""
+}
+
+func (x *ExplainResponse) GetHistory() []byte {
+	if x != nil {
+		return x.History
+	}
+	return nil
 }
 
 // Judgement is the verdict of one end of a connection under the present policies.
@@ -1822,12 +1838,13 @@ const file_flow_v1_flows_proto_rawDesc = "" +
 	"\x06denied\x18\x05 \x01(\x04R\x06denied\x12\x18\n" +
 	"\aaudited\x18\x06 \x01(\x04R\aaudited\x12\x12\n" +
 	"\x04flow\x18\a \x01(\tR\x04flow\x12.\n" +
-	"\x04time\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"k\n" +
+	"\x04time\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x85\x01\n" +
 	"\x0eExplainRequest\x12\x12\n" +
 	"\x04uuid\x18\x01 \x01(\tR\x04uuid\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x19\n" +
 	"\bany_node\x18\x03 \x01(\bR\aanyNode\x12\x14\n" +
-	"\x05draft\x18\x04 \x01(\tR\x05draft\"\x94\x02\n" +
+	"\x05draft\x18\x04 \x01(\tR\x05draft\x12\x18\n" +
+	"\ahistory\x18\x05 \x01(\fR\ahistory\"\xae\x02\n" +
 	"\x0fExplainResponse\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12(\n" +
 	"\x05rules\x18\x02 \x03(\v2\x12.weir.flow.v1.RuleR\x05rules\x12\x16\n" +
@@ -1839,7 +1856,8 @@ const file_flow_v1_flows_proto_rawDesc = "" +
 	"\n" +
 	"judgements\x18\a \x03(\v2\x17.weir.flow.v1.JudgementR\n" +
 	"judgements\x12#\n" +
-	"\rdraft_verdict\x18\b \x01(\tR\fdraftVerdict\"\x82\x02\n" +
+	"\rdraft_verdict\x18\b \x01(\tR\fdraftVerdict\x12\x18\n" +
+	"\ahistory\x18\t \x01(\fR\ahistory\"\x82\x02\n" +
 	"\tJudgement\x12\x1c\n" +
 	"\tdirection\x18\x01 \x01(\tR\tdirection\x12\x16\n" +
 	"\x06denied\x18\x02 \x01(\bR\x06denied\x12&\n" +

@@ -1,9 +1,6 @@
 package recording
 
 import (
-	"context"
-	"slices"
-
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/staged"
@@ -12,30 +9,11 @@ import (
 	"github.com/weirnet/weir/pkg/offline/replay"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/source"
 )
-
-// reviewDeparted judges the denials of departed nodes again, since their agents cannot.
-// Without the cluster's policies they stay unreviewed, which their lines say.
-func (a Agents) reviewDeparted(ctx context.Context, record *history.Record) {
-	hasDeparted := slices.ContainsFunc(record.Nodes, func(n history.Coverage) bool { return n.Gone })
-	if a.Cluster == nil || !hasDeparted || !slices.ContainsFunc(record.Rows(), lacksReview) {
-		return
-	}
-
-	c := Check{Agents: a, Files: PolicyFiles{Warn: func(...source.Problem) {}}}
-	s := c.survey(ctx)
-	if s.config == nil {
-		return
-	}
-	if check, err := c.readPolicies(ctx, s); err == nil {
-		reviewByPolicies(record, check.InForce, check.Cluster)
-	}
-}
 
 func lacksReview(r *history.Row) bool { return r.Review == "" && r.StillDenied() }
 
-// reviewByPolicies leaves a row that it cannot judge as it is.
+// reviewByPolicies judges the denials that no agent has judged, such as those of a second engine. It leaves a row that it cannot judge as it is.
 func reviewByPolicies(record *history.Record, policies simulate.Sketch, cluster *inventory.Inventory) {
 	var denied []*traffic.Connection
 	for _, r := range record.Rows() {

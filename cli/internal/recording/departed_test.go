@@ -18,7 +18,7 @@ func policiesForCalls(t *testing.T, calls ...string) simulate.Sketch {
 	return simulate.Sketch{Cluster: "default", Policies: policies}
 }
 
-func TestTheDenialsOfADepartedNodeStayOpenUntilTheyHaveARule(t *testing.T) {
+func TestDenialsThatNoAgentHasJudgedStayOpenUntilTheyHaveARule(t *testing.T) {
 	record := recordWith(t)
 	for _, r := range recordWith(t, "shop/web shop/db 80", "shop/web shop/db 81").Rows() {
 		r.Outcome = history.Denied
@@ -32,7 +32,7 @@ func TestTheDenialsOfADepartedNodeStayOpenUntilTheyHaveARule(t *testing.T) {
 	require.False(t, open[0].Unreviewed)
 }
 
-func TestADenyRuleAtTheOtherEndDismissesTheDenialOfADepartedNode(t *testing.T) {
+func TestADenyRuleAtTheOtherEndDismissesADenialThatNoAgentHasJudged(t *testing.T) {
 	denial := *recordWith(t, "shop/web shop/db 81").Rows()[0]
 	denial.Outcome = history.Denied
 	denial.Ingress = false

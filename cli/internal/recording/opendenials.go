@@ -59,11 +59,15 @@ type OpenDenials struct {
 func (a Agents) OpenDenials(ctx context.Context, q Query) (OpenDenials, error) {
 	// Weir has let a call pass that a second engine blocks, so those are found among all rows.
 	engine := a.readEngine(ctx)
-	record, err := a.History(ctx, Query{Namespace: q.Namespace, review: true, onlyDenied: engine.Name == ""})
+	asked := Query{Namespace: q.Namespace, review: true, onlyDenied: engine.Name == ""}
+	record, err := a.History(ctx, asked)
+	if err == nil && asked.onlyDenied && hasLostNodeLately(record) { // its calls may have succeeded on other nodes since
+		asked.onlyDenied = false
+		record, err = a.History(ctx, asked)
+	}
 	if err != nil {
 		return OpenDenials{}, err
 	}
-	a.reviewDeparted(ctx, record)
 
 	record, blocked, err := engine.correctAndReview(record)
 	if err != nil {
@@ -78,6 +82,13 @@ func (a Agents) OpenDenials(ctx context.Context, q Query) (OpenDenials, error) {
 	}
 	open.Warnings = engine.warnings()
 	return open, nil
+}
+
+func hasLostNodeLately(record *history.Record) bool {
+	isRecent := func(i history.Interval) bool { return record.Until.Sub(i.To) <= history.DenialLifetime }
+	return slices.ContainsFunc(record.Nodes, func(n history.Coverage) bool {
+		return (n.Gone || n.FromCopy) && slices.ContainsFunc(n.Watched, isRecent)
+	})
 }
 
 func openDenialsOf(record *history.Record, q Query, source string) OpenDenials {

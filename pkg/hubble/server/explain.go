@@ -33,6 +33,9 @@ const maxTexts = 10
 
 // Explain gives the reasons for the verdict of a flow of the history.
 func (s *Server) Explain(ctx context.Context, r *flowv1.ExplainRequest) (*flowv1.ExplainResponse, error) {
+	if len(r.History) > 0 {
+		return s.reviewHistory(r.History)
+	}
 	if r.Event != "" {
 		return s.explainEvent(r)
 	}

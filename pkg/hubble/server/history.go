@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"time"
@@ -20,6 +21,7 @@ type recorder interface {
 // reviewer judges denied rows again; internal/history/opendenials has one.
 type reviewer interface {
 	Mark(*history.Record)
+	MarkForeign(*history.Record)
 }
 
 // GetHistory returns the record of this node.
@@ -33,8 +35,28 @@ func (s *Server) GetHistory(ctx context.Context, r *flowv1.GetHistoryRequest, ou
 			s.Denials.Mark(record)
 		}
 		if r.OnlyDenied {
-			record.Set = record.Where(func(row *history.Row) bool { return row.Outcome == history.Denied })
+			record.Set = record.Where(isDenied)
 		}
 		return record, nil
 	})
+}
+
+func isDenied(row *history.Row) bool { return row.Outcome == history.Denied }
+
+// reviewHistory judges the denied rows of other nodes.
+func (s *Server) reviewHistory(text []byte) (*flowv1.ExplainResponse, error) {
+	if s.Denials == nil {
+		return nil, connect.NewError(connect.CodeUnimplemented, errors.New("this server judges no rows"))
+	}
+	record, err := history.Read(bytes.NewReader(text))
+	if err != nil {
+		return nil, connect.NewError(connect.CodeInvalidArgument, err)
+	}
+
+	s.Denials.MarkForeign(record)
+	record.Set = record.Where(isDenied)
+
+	var answer bytes.Buffer
+	err = record.Write(&answer)
+	return &flowv1.ExplainResponse{History: answer.Bytes()}, err
 }

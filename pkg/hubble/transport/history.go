@@ -17,6 +17,9 @@ func (c *Client) History(ctx context.Context, r *flowv1.GetHistoryRequest) (*his
 	if err == nil && c.copies != nil {
 		c.copies.Complete(ctx, record, r.Namespace)
 	}
+	if err == nil && r.Review {
+		c.reviewDeparted(ctx, record)
+	}
 	return record, err
 }
 
