@@ -25,7 +25,7 @@ func (a *app) flowsDenied() *cobra.Command {
 		Short: "list the denied connections that still lack a rule",
 		Args:  exactArgs(0),
 		Long: "Lists the connections that were denied in the last hour, each client with the command that allows just these. A denial\n" +
-			"leaves the list once a rule allows it, a deny rule matches it, or one of its workloads is gone.\n" +
+			"leaves the list once a rule allows it, it succeeds, a deny rule matches it, or one of its ends is gone.\n" +
 			"Exit codes: 0 the list is empty; 1 it is not; 2 the denials of a node are missing.\n" +
 			"See https://weirnet.github.io/weir/denials/#see-what-is-denied",
 		Example: "  weir flows denied --live -n shop   # (needs a cluster)",
