@@ -311,7 +311,7 @@ func TestEachWarningWithAFlagOrACommandHasAnAdviceCase(t *testing.T) {
 		"../../pkg/offline/suggest/*.go",
 		"../../internal/offline/warnings/*.go",
 		"../../internal/offline/selectors/*.go",
-		"../../internal/offline/nsgroup/*.go",
+		"../../internal/nsgroup/*.go",
 		"../../internal/offline/staged/*.go",
 		"../../internal/offline/inventory/*.go",
 		"../../internal/offline/denials/*.go",

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/offline/nsgroup"
+	"github.com/weirnet/weir/internal/nsgroup"
 	"github.com/weirnet/weir/internal/offline/proposal"
 	"github.com/weirnet/weir/pkg/offline/suggest"
 )

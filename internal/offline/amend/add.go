@@ -9,8 +9,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/weirnet/weir/internal/nsgroup"
 	"github.com/weirnet/weir/internal/offline/denials"
-	"github.com/weirnet/weir/internal/offline/nsgroup"
 	"github.com/weirnet/weir/internal/offline/placement"
 	"github.com/weirnet/weir/internal/offline/proposal"
 	"github.com/weirnet/weir/internal/offline/yamledit"

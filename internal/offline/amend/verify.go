@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/weirnet/weir/internal/offline/clauses"
+	"github.com/weirnet/weir/internal/clauses"
 	"github.com/weirnet/weir/internal/offline/repo"
 	"github.com/weirnet/weir/internal/offline/userfiles"
 	"github.com/weirnet/weir/pkg/labels"

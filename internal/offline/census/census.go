@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/internal/clauses"
 	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/internal/offline/clauses"
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/proposal"
 	"github.com/weirnet/weir/internal/offline/selectors"

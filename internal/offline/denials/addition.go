@@ -10,7 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/internal/offline/nsgroup"
+	"github.com/weirnet/weir/internal/nsgroup"
 	"github.com/weirnet/weir/internal/offline/placement"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/labels"

@@ -5,9 +5,9 @@ import (
 
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/mesh/podname"
-	"github.com/weirnet/weir/internal/offline/nsgroup"
-	"github.com/weirnet/weir/internal/offline/pernamespace"
+	"github.com/weirnet/weir/internal/nsgroup"
 	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/internal/pernamespace"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/types"

@@ -9,10 +9,10 @@ import (
 
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/mesh/podname"
-	"github.com/weirnet/weir/internal/offline/nsgroup"
-	"github.com/weirnet/weir/internal/offline/pernamespace"
+	"github.com/weirnet/weir/internal/nsgroup"
 	"github.com/weirnet/weir/internal/offline/selectors"
 	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/internal/pernamespace"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
 )

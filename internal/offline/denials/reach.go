@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/weirnet/weir/internal/offline/nsgroup"
-	"github.com/weirnet/weir/internal/offline/pernamespace"
+	"github.com/weirnet/weir/internal/nsgroup"
+	"github.com/weirnet/weir/internal/pernamespace"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/spell"

@@ -5,7 +5,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/weirnet/weir/internal/offline/clauses"
+	"github.com/weirnet/weir/internal/clauses"
 	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"

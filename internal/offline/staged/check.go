@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/internal/clauses"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/mesh/podname"
-	"github.com/weirnet/weir/internal/offline/clauses"
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/internal/offline/warnings"

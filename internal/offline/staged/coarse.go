@@ -3,9 +3,9 @@ package staged
 import (
 	"slices"
 
-	"github.com/weirnet/weir/internal/offline/nsgroup"
-	"github.com/weirnet/weir/internal/offline/pernamespace"
+	"github.com/weirnet/weir/internal/nsgroup"
 	"github.com/weirnet/weir/internal/offline/warnings"
+	"github.com/weirnet/weir/internal/pernamespace"
 	"github.com/weirnet/weir/pkg/spell"
 )
 

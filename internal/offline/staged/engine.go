@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/weirnet/weir/internal/offline/clauses"
+	"github.com/weirnet/weir/internal/clauses"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/offline/replay"

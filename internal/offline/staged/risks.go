@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirnet/weir/internal/clauses"
 	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/internal/offline/clauses"
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/internal/offline/warnings"

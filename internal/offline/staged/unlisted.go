@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/weirnet/weir/internal/offline/clauses"
+	"github.com/weirnet/weir/internal/clauses"
 )
 
 // someUnlistedClients counts as a cut, because otherwise the departure of a node would let a failing check pass.

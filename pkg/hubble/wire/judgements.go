@@ -5,8 +5,8 @@ import (
 
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
 	v1 "github.com/weirnet/weir/api/v1"
-	"github.com/weirnet/weir/internal/offline/pernamespace"
 	"github.com/weirnet/weir/internal/otherengine"
+	"github.com/weirnet/weir/internal/pernamespace"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 )

@@ -1,8 +1,8 @@
 package lint
 
 import (
-	"github.com/weirnet/weir/internal/offline/pernamespace"
 	"github.com/weirnet/weir/internal/offline/warnings"
+	"github.com/weirnet/weir/internal/pernamespace"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 

@@ -3,8 +3,8 @@ package replay
 import (
 	"slices"
 
+	"github.com/weirnet/weir/internal/clauses"
 	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/internal/offline/clauses"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 

@@ -9,9 +9,9 @@ import (
 
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/mesh/podname"
-	"github.com/weirnet/weir/internal/offline/pernamespace"
 	"github.com/weirnet/weir/internal/offline/proposal"
 	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/internal/pernamespace"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/explain"

@@ -3,7 +3,7 @@ package suggest
 import (
 	"slices"
 
-	"github.com/weirnet/weir/internal/offline/nsgroup"
+	"github.com/weirnet/weir/internal/nsgroup"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 

@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/offline/clauses"
+	"github.com/weirnet/weir/internal/clauses"
 	"github.com/weirnet/weir/internal/offline/proposal"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/offline/suggest"

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/weirnet/weir/internal/offline/pernamespace"
+	"github.com/weirnet/weir/internal/pernamespace"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/types"
 )

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/weirnet/weir/internal/offline/pernamespace"
 	"github.com/weirnet/weir/internal/offline/warnings"
+	"github.com/weirnet/weir/internal/pernamespace"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/api"
 	"github.com/weirnet/weir/pkg/policy/k8s"

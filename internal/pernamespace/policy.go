@@ -5,19 +5,21 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirnet/weir/internal/offline/clauses"
-	"github.com/weirnet/weir/internal/offline/nsgroup"
-	"github.com/weirnet/weir/internal/offline/proposal"
+	"github.com/weirnet/weir/internal/clauses"
+	"github.com/weirnet/weir/internal/nsgroup"
 	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/api"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
+// Prefix begins the name of each suggested policy.
+const Prefix = "suggested-"
+
 // The policy of a namespace has this name, and its file this stem.
 const (
 	Stem = "namespace"
-	Name = proposal.Prefix + Stem
+	Name = Prefix + Stem
 )
 
 // repairName is that of a policy with the rules that a repair could not put into the namespace's own.
@@ -114,7 +116,7 @@ func (l Levels) Has(level Level) bool {
 	return false
 }
 
-func isSuggested(p *types.Policy) bool { return strings.HasPrefix(p.Resource.Name, proposal.Prefix) }
+func isSuggested(p *types.Policy) bool { return strings.HasPrefix(p.Resource.Name, Prefix) }
 
 // isolatesByItself is false for the NetworkPolicy of a repair, which selects only pods that one of the user's isolates.
 func isolatesByItself(p *types.Policy, all []*types.Policy) bool {

@@ -8,9 +8,9 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/weirnet/weir/internal/clauses"
 	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/internal/offline/clauses"
-	"github.com/weirnet/weir/internal/offline/nsgroup"
+	"github.com/weirnet/weir/internal/nsgroup"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
