@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -85,7 +86,12 @@ func (d trial) audit() {
 	d.scaleUpAndDown()
 	d.expect(`mkfifo out; { exec `+d.commands(chainedPage, "Watch the map")+`} >out & trap "kill $!" EXIT
 		exec <out; read -r _ page _; curl -fsS "${page}api/map"`, "stranger")
-	d.expect(d.commands(chainedPage, "Write policies")+"kubectl apply --dry-run=server -R -f policies; cat policies/*/*.yaml; rm -r policies/*", "app: client2")
+
+	// The day's own policies close its whole namespace, so only the workloads get a suggestion.
+	perNamespace := d.commands(chainedPage, "Write policies")
+	perWorkload := strings.Replace(perNamespace, "--per-namespace", "--shared", 1)
+	d.expect(perNamespace+"rm -rf policies", "default gets no policy")
+	d.expect(perWorkload+"kubectl apply --dry-run=server -R -f policies; cat policies/*/*.yaml; rm -r policies/*", "app: client2")
 
 	// The suggestion allows the strangers too. The gateway has looked its server up before Weir could see that.
 	reviewed := d.must("helm template test/kube/testdata/day --show-only templates/proxied.yaml") + `
