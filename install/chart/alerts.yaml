@@ -18,7 +18,7 @@ groups:
         expr: |
           max by (namespace, pod, node) (
             kube_pod_info{created_by_kind="DaemonSet", created_by_name="weir"}
-            and on (namespace, pod) (kube_pod_status_phase{phase="Pending"} == 1 or kube_pod_status_ready{condition="false"} == 1)
+            and on (namespace, pod, uid) (kube_pod_status_phase{phase="Pending"} == 1 or kube_pod_status_ready{condition="false"} == 1)
           )
           or on (namespace) max by (namespace) (kube_daemonset_status_number_unavailable{daemonset="weir"} > 0)
         for: 10m

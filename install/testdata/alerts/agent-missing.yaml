@@ -98,3 +98,12 @@ tests:
       - {series: 'kube_daemonset_status_number_unavailable{namespace="network", daemonset="logs"}', values: 1x60}
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[1h])', eval_time: 1h, exp_samples: []}
+
+  - name: nor does another Pending pod, if the scrape has replaced the labels namespace and pod by its own
+    interval: 1m
+    input_series:
+      - series: 'kube_pod_info{namespace="monitoring", pod="exporter", uid="1", created_by_kind="DaemonSet", created_by_name="weir"}'
+        values: 1x60
+      - {series: 'kube_pod_status_phase{namespace="monitoring", pod="exporter", uid="2", phase="Pending"}', values: 1x60}
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS{alertstate="firing"}[1h])', eval_time: 1h, exp_samples: []}
