@@ -42,6 +42,8 @@ type Coverage struct {
 	HidesClients bool `json:"hidesClients,omitzero"`
 	// Modes has audit, enforce or mixed for the namespaces of the node's present pods.
 	Modes map[string]string `json:"modes,omitempty"`
+	// HostNetwork has the workloads that run in the node's own network, as namespace/name. Their calls are recorded as the node's.
+	HostNetwork []string `json:"hostNetwork,omitempty"`
 }
 
 // Interval is a time in which a node recorded.

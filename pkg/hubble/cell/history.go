@@ -1,17 +1,21 @@
 package cell
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"net/netip"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"sync"
 
 	"github.com/cilium/hive/cell"
+	"github.com/cilium/statedb"
 
 	"github.com/weirnet/weir/internal/chained/adopt"
 	"github.com/weirnet/weir/internal/chained/dropin"
@@ -26,6 +30,7 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/monitor"
 	"github.com/weirnet/weir/pkg/service"
+	"github.com/weirnet/weir/pkg/workload"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
@@ -194,5 +199,18 @@ func (n *recordedNode) Coverage() history.Coverage {
 		}
 	}
 	slices.Sort(c.Unseen)
+
+	c.HostNetwork = hostNetworkWorkloads(n.rows.Pods.All(txn), c.Node)
 	return c
+}
+
+// hostNetworkWorkloads returns the workloads that run in the network of a node, as namespace/name.
+func hostNetworkWorkloads(pods iter.Seq2[*workload.Pod, statedb.Revision], node string) []string {
+	names := map[string]bool{}
+	for pod := range pods {
+		if pod.Node == node && pod.HostNetwork && !pod.Ended() {
+			names[pod.Namespace+"/"+path.Base(cmp.Or(pod.Workload, pod.Name))] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(names))
 }
