@@ -18,8 +18,8 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 )
 
-// explain answers with the explanation of a flow, a row of the history or a cell, and adds the fields "remedy", "seen"
-// and "unapplied".
+// explain answers with the explanation of a flow, a row of the history or a cell, and adds the fields "remedy", "seen",
+// "unapplied" and "hostNetwork".
 func (p *Page) explain(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
 	defer cancel()
@@ -48,6 +48,9 @@ func (p *Page) explanation(ctx context.Context, name string) ([]byte, error) {
 	}
 
 	fields["remedy"] = r
+	if s := p.history.last.Load(); s != nil && comesFromANode(x) {
+		fields["hostNetwork"] = s.hostNetworkClients()
+	}
 	return withFields(x, fields)
 }
 

@@ -55,6 +55,8 @@ type snapshot struct {
 	cards   map[card]string  // the names of those that are shared
 	outside map[edgeKey]bool // of the edges that were recorded with an outside end: whether that is no pod
 
+	apiPorts map[string]bool // on which the API servers listen, as in an edge
+
 	denials map[edgeKey]pastDenial
 	hasRows map[card]bool
 	working map[edgeKey]string // see findWorking
@@ -115,7 +117,8 @@ func newSnapshot(record *history.Record, span string) *snapshot {
 		}
 	}
 
-	// The keys of all edges depend on the cards.
+	// The keys of all edges depend on these ports and on the cards.
+	s.apiPorts = apiPortsOf(recorded)
 	connections := traffic.Join(recorded)
 	s.cards = s.findSharedCards(connections)
 
@@ -260,6 +263,7 @@ func (s *snapshot) edgeOf(row *history.Row) *flowv1.Edge {
 	if row.LastPort != 0 {
 		edge.Port = fmt.Sprintf("%d-%d/%s", row.Port, row.LastPort, row.Protocol)
 	}
+	nameAPIServer(edge, s.apiPorts)
 	s.shareCards(edge)
 	return edge
 }

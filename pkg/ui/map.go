@@ -22,7 +22,7 @@ var rowFields = regexp.MustCompile(`^((source_|destination_)?(ip|pod|label|fqdn|
 	`|(destination_)?port|type|protocol|verdict|traffic_direction|ip_version)$`)
 
 // drawMap answers with the edges of the history and the rings, and adds the fields "modes", "routine", "closed", "unreviewed",
-// and "coverage" or "ringOnly".
+// "hostNetwork", and "coverage" with "briefGaps" or else "ringOnly".
 func (p *Page) drawMap(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
 	defer cancel()
@@ -47,10 +47,12 @@ func (p *Page) mapOf(ctx context.Context, filter, span, namespace string) ([]byt
 		if connect.CodeOf(err) == connect.CodeUnimplemented {
 			reason = "this agent or relay keeps no history; upgrade it"
 		}
-		return withFields(m, map[string]any{"ringOnly": reason, "routine": routineOf(m.Edges, nil)})
+		nameAPIServerInRings(m)
+		return withFields(m, map[string]any{"ringOnly": reason, "routine": routineOf(m.Edges, nil, false)})
 	}
 
-	fields := map[string]any{"modes": s.modes(), "unreviewed": s.unreviewed}
+	hostClients := s.hostNetworkClients()
+	fields := map[string]any{"modes": s.modes(), "unreviewed": s.unreviewed, "hostNetwork": hostClients}
 	edges := wire.Map{}
 	if field := unknownField(filters); field != "" {
 		fields["ringOnly"] = "the history cannot be filtered by " + field
@@ -61,12 +63,14 @@ func (p *Page) mapOf(ctx context.Context, filter, span, namespace string) ([]byt
 		}
 		edges = s.edges(wanted)
 		fields["coverage"] = s.Summary(namespace).Lines()
+		fields["briefGaps"] = s.hasOnlyBriefGaps(namespace)
 	}
 
 	for _, e := range edges {
 		e.Time = nil // a flow of the ring is the better example, because it has its rule
 	}
 	for _, e := range m.Edges {
+		nameAPIServer(e, s.apiPorts)
 		s.shareCards(e)
 		if fields["ringOnly"] != nil || !s.takesPodForOutside(e) {
 			edges.Add(e)
@@ -77,7 +81,7 @@ func (p *Page) mapOf(ctx context.Context, filter, span, namespace string) ([]byt
 	s.clearAudits(edges)
 	edges.Fill(m)
 
-	fields["routine"] = routineOf(m.Edges, s.routine)
+	fields["routine"] = routineOf(m.Edges, s.routine, len(hostClients) > 0)
 	return withFields(m, fields)
 }
 

@@ -203,3 +203,16 @@ func TestTheMenuHasAPeerInPlaceOfItsNamespaces(t *testing.T) {
 	}
 	require.Equal(t, []string{"(cluster west)", "new", "shop"}, names)
 }
+
+func TestAScrapeOfAPodThatWasJustStartingIsAScrape(t *testing.T) {
+	starting := func(r *history.Row) {
+		r.To = &history.End{Workload: "Deployment/new"}
+		r.Example.ToPod = "shop/new-1"
+	}
+	s := snapshotOf(
+		call("ops/collector", "shop/a", 9100),
+		call("ops/collector", "shop/b", 9100),
+		call("ops/collector", "shop/new", 9100, starting),
+	)
+	require.Equal(t, scrapes, s.findRoutine()[edgeKey{"ops", "collector", "shop", "new", "9100/TCP"}])
+}

@@ -70,6 +70,7 @@ func (p *Page) routes() http.Handler {
 	if p.Folder == nil {
 		mux.HandleFunc("GET /api/{question}", p.answer)
 		mux.HandleFunc("GET /api/map", p.drawMap)
+		mux.HandleFunc("GET /api/open", p.openWorkloads)
 		mux.HandleFunc("GET /api/settled", p.settledWorkloads)
 		mux.HandleFunc("GET /api/unapplied", p.unappliedEffects)
 		mux.HandleFunc("GET /api/stream", p.stream)

@@ -9,11 +9,13 @@ import (
 	"github.com/weirnet/weir/pkg/types"
 )
 
-// The kinds of routine connections, which the map can hide; as in page/switches.js.
+// The kinds of routine connections, which the map shows as marks; as in page/marks.js.
 const (
-	probes  = "probes"
-	scrapes = "scrapes"
-	lookups = "dns"
+	probes    = "probes"
+	scrapes   = "scrapes"
+	lookups   = "dns"
+	apiCalls  = "api"
+	nodeCalls = "nodes"
 )
 
 // A scraper calls so many workloads on one port, or on any ports.
@@ -47,7 +49,7 @@ func (s *snapshot) findRoutine() map[edgeKey]string {
 		c.direct = (c.direct || !listed) && isDirect(r)
 		c.fromOwnNode = r.From.Is(labels.NameHost) && !r.From.Forwarded
 		c.fromOutside = c.fromOutside || (r.From.Namespace() == "" && !c.fromOwnNode && r.Outcome != history.Denied)
-		c.toPod = r.To.Namespace() != ""
+		c.toPod = serverOf(key).namespace != "" // also for a row that has only the name of its pod
 		c.toNode = r.To.Is(labels.NameHost) || r.To.Is(labels.NameRemoteNode)
 		all[key] = c
 	}
@@ -108,14 +110,28 @@ func findScrapers(all map[edgeKey]calls) map[card]bool {
 }
 
 // routineOf returns the kinds of the routine edges by their field Flow. Without a history, known is nil.
-func routineOf(edges []*flowv1.Edge, known map[edgeKey]string) map[string]string {
+func routineOf(edges []*flowv1.Edge, known map[edgeKey]string, hasHostClients bool) map[string]string {
 	kinds := map[string]string{}
 	for _, e := range edges {
-		if e.Port == "53/UDP" || e.Port == "53/TCP" {
-			kinds[e.Flow] = lookups
-		} else if kind := known[keyOf(e)]; kind != "" {
+		if kind := kindOf(keyOf(e), known, hasHostClients); kind != "" {
 			kinds[e.Flow] = kind
 		}
 	}
 	return kinds
+}
+
+// kindOf returns the kind of a routine edge, or "". If workloads run in the nodes' network, a call from there
+// is routine only as a probe, because it may be that of an ingress controller.
+func kindOf(key edgeKey, known map[edgeKey]string, hasHostClients bool) string {
+	switch {
+	case portOf(key) == "53/UDP" || portOf(key) == "53/TCP":
+		return lookups
+	case known[key] != "":
+		return known[key]
+	case serverOf(key) == apiServer:
+		return apiCalls
+	case isNode(serverOf(key)), isNode(clientOf(key)) && !hasHostClients:
+		return nodeCalls
+	}
+	return ""
 }
