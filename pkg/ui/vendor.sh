@@ -7,4 +7,5 @@ copy() { sed -e 's|from"preact"|from"./preact.js"|' -e '/^\/\/# sourceMappingURL
 copy preact/dist/preact.module.js preact.js
 copy preact/hooks/dist/hooks.module.js hooks.js
 copy htm/dist/htm.module.js htm.js
-(cd node_modules && tail -n +1 preact/LICENSE htm/LICENSE) >page/lib/LICENSES.txt
+copy @dagrejs/dagre/dist/dagre.esm.js dagre.js # it contains graphlib
+(cd node_modules && tail -n +1 preact/LICENSE htm/LICENSE @dagrejs/dagre/LICENSE @dagrejs/graphlib/LICENSE) >page/lib/LICENSES.txt
