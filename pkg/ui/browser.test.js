@@ -47,6 +47,8 @@ const steps = {
     await page.goto(shop);
     await see(".status", "default/lab");
     await see(".namespace", "ops");
+    await see(".namespace[title=ops] .open-tag", "2 open");
+    assert.equal(await page.locator(".namespace[title=shop] .open-tag").count(), 0);
     await click(".namespace", "shop");
     await click(".workload", "frontend");
     await see('[aria-label="shop/frontend → shop/api 9000/TCP allowed"]');
@@ -103,7 +105,7 @@ const steps = {
     await page.waitForURL(/filter=/);
     await page.reload();
     await see("mark", "app: scanner");
-    await see(".namespace", "console, scanner");
+    await see(".namespace", /ops.*2 workloads/);
     assert.equal(await page.locator(".node").count(), 4);
     await audit("verdict");
   },

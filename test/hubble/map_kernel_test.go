@@ -20,6 +20,7 @@ import (
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/flow"
 	"github.com/weirnet/weir/pkg/hubble/ring"
 	"github.com/weirnet/weir/pkg/hubble/server"
@@ -101,6 +102,7 @@ type withoutPods struct{ server.Agent }
 func (withoutPods) Status(context.Context) gen.Status { return gen.Status{Verdict: "ok"} }
 func (withoutPods) PolicyText(string) (string, int)   { return "", 0 }
 func (withoutPods) Policies() []*policytypes.Policy   { return nil }
+func (withoutPods) Endpoints() []*endpoint.Row        { return nil }
 func (withoutPods) Explain(why.Question) (target.Result, error) {
 	return target.Result{}, errors.New("the pod is gone")
 }

@@ -6,8 +6,8 @@ import { request } from "./server.js";
 
 export const html = htm.bind(h);
 
-// The state of the page is the fragment of its address: view; the choices filter, namespace, workload, verdict
-// and since; and the selections arrow, edge, flow, policy and endpoint.
+// The state of the page is the fragment of its address: view; the choices filter, namespace, workload, verdict,
+// since and as; and the selections arrow, edge, flow, policy and endpoint.
 export const state = () => Object.fromEntries(new URLSearchParams(location.hash.slice(1)));
 
 // link returns the address of the present state with changes. An empty value removes its key.

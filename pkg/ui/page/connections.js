@@ -1,8 +1,8 @@
 // The list beside the map: the connections of its level, the denied ones first.
 import { useLayoutEffect, useMemo, useState } from "./lib/hooks.js";
 import { count, html, link } from "./common.js";
-import { edgeLink } from "./drawing.js";
 import { alphabetical, edgeName, outcomes, pairName } from "./graph.js";
+import { edgeLink } from "./links.js";
 
 /** @typedef {import("./graph.js").Edge} Edge */
 

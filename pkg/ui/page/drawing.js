@@ -1,96 +1,114 @@
-// Draws one level of the map at its natural size: cards and labels as HTML, and arrows as SVG behind them.
+// Draws one level as a map: cards and labels as HTML, and arrows as SVG behind them.
 import { useMemo, useState } from "./lib/hooks.js";
-import { count, html, link } from "./common.js";
-import { Mode } from "./coverage.js";
-import { edgeName, outcomes, subtitle } from "./graph.js";
-import { cardHeight, cardWidth, isCrowded, near, place } from "./places.js";
-import { between, loop, spoke } from "./routes.js";
-import { SettledTag } from "./settled.js";
+import { CardFace, classOf, shortPort } from "./card.js";
+import { count, html } from "./common.js";
+import { edgeName, isUrgent, outcomes, worstOf } from "./graph.js";
+import { arrowLink, arrowName, scopeLink } from "./links.js";
+import { boxAround, cardHeight, cardWidth, near, placeOf } from "./places.js";
+import { routesOf } from "./routes.js";
+import { Viewport } from "./viewport.js";
 
 /**
  * @typedef {import("./graph.js").Arrow} Arrow
  * @typedef {import("./graph.js").Edge} Edge
- * @typedef {import("./graph.js").Graph} Graph
- * @typedef {import("./graph.js").Scope} Scope
+ * @typedef {import("./graph.js").Outcome} Outcome
  * @typedef {import("./places.js").Point} Point
- * @typedef {{places: import("./places.js").Places, width: number}} Layout
- * @typedef {{outcome: string, edges: Edge[], text: string}} Part the edges of an arrow that have one outcome
+ * @typedef {import("./levels.js").Selection} Selection
+ * @typedef {{outcome: Outcome, edges: Edge[], text: string}} Part the edges of an arrow that have one outcome
+ * @typedef {import("./routes.js").Route & {arrow: Arrow, outcome: Outcome}} Line
  */
 
-/** @type {(scope: Scope) => string} */
-export const scopeLink = ({ namespace, workload }) => link({ namespace, workload, arrow: "", flow: "", edge: "" });
+const labelHeight = 19;
 
-/** @type {(e: Edge) => string} */
-export const edgeLink = (e) => link({ flow: e.flow, edge: edgeName(e) });
+/** @type {(p: Point) => object} */
+const styleAt = (p) => ({ left: `${p.x}px`, top: `${p.y}px` });
 
-/** @type {(arrow: Arrow) => Part[]} the worst first, which the line shows */
+/** @type {(arrow: Arrow) => Part[]} the worst first */
 const partsOf = (arrow) => outcomes.flatMap((outcome) => {
   const edges = arrow.edges.filter((e) => e.outcome == outcome);
-  return edges.length ? { outcome, edges, text: edges.length == 1 ? edges[0].port.replace("/TCP", "") : `${edges.length}×` } : [];
+  return edges.length ? { outcome, edges, text: edges.length == 1 ? shortPort(edges[0].port) : `${edges.length}×` } : [];
 });
 
-/** @param {{arrow: Arrow, part: Part, chosen?: string}} props */
-function Port({ arrow, part: { outcome, edges, text }, chosen }) {
-  const single = edges.length == 1;
-  const name = single ? `${edgeName(edges[0])} ${outcome}` : `List ${count(edges.length, "connection")}: ${outcome}`;
-  return html`<a class="port ${outcome} ${single && edgeName(edges[0]) == chosen ? "chosen" : ""}" aria-label=${name} title=${name}
-    href=${single ? edgeLink(edges[0]) : link({ arrow: arrow.id })}>${text}</a>`;
+/**
+ * Returns the urgent and the wanted labels that find a place clear of the cards and of each other. The first lines choose first.
+ * @type {(lines: Line[], cards: Point[], isWanted: (part: Part) => boolean) => {arrow: Arrow, parts: Part[], spot: Point}[]}
+ */
+function labelsOf(lines, cards, isWanted) {
+  const taken = cards.map((p) => ({ ...p, width: cardWidth + 10, height: cardHeight }));
+  return lines.flatMap(({ arrow, points }) => {
+    const all = partsOf(arrow);
+    for (const parts of [all.filter((p) => isUrgent(p.outcome) || isWanted(p)), all.filter((p) => isUrgent(p.outcome))]) {
+      const width = parts.reduce((sum, p) => sum + 14 + 7.7 * p.text.length, 0);
+      const isFree = (/** @type {Point} */ p) => !taken.some((box) => near(box, p, (box.width + width) / 2, (box.height + labelHeight) / 2));
+      const spot = parts.length > 0 && points.find(isFree);
+      if (!spot) continue;
+
+      taken.push({ ...spot, width, height: labelHeight });
+      return { arrow, parts, spot };
+    }
+    return [];
+  });
 }
 
-/** @param {{number: number, kind: string}} props */
-const Alarm = ({ number, kind }) => number > 0 && html`<span class="alarm ${kind}" title=${count(number, `${kind} connection`)}>${number > 99 ? "99+" : number}</span>`;
+/** @param {{arrow: Arrow, part: Part, selection: Selection}} props */
+function Port({ arrow, part: { outcome, edges, text }, selection }) {
+  const name = edges.length == 1 ? `${edgeName(edges[0])} ${outcome}` : `List ${count(edges.length, "connection")}: ${outcome}`;
+  const isChosen = edges.some((e) => e == selection.edge);
+  return html`<a class="port ${outcome} ${isChosen ? "chosen" : ""}" aria-label=${name} title=${name} href=${arrowLink(arrow, edges)}>${text}</a>`;
+}
 
 /**
- * @param {{graph: Graph, scope: Scope, layout: Layout, edge?: string, arrow?: string, modes?: Record<string, string>,
- *   settled?: import("./settled.js").Results}} props
+ * The keyboard reaches the connections by the list, so the arrows are only for the pointer.
+ * @param {{lines: Line[], toneOf: (arrow: Arrow) => string}} props the worst lines first; they are drawn on top
  */
-export function Drawing({ graph, scope, layout: { places, width }, edge, arrow, modes, settled }) {
-  const [pointed, point] = useState(""); // the id of a card
-  place(graph, places, width, Boolean(scope.workload));
-  const at = (/** @type {string} */ id) => /** @type {Point} */ (places.get(id));
-  const points = graph.cards.map((c) => at(c.id));
-  /** @type {Set<string>} */
-  const ids = useMemo(() => new Set(graph.arrows.map((a) => a.id)), [graph]);
-  /** @type {Arrow | undefined} */
-  const chosen = useMemo(() => graph.arrows.find((a) => (edge ? a.edges.some((e) => edgeName(e) == edge) : a.id == arrow)), [graph, edge, arrow]);
-  const crowded = !scope.workload && isCrowded(graph);
-  const focused = new Set(graph.arrows.filter((a) => (pointed ? a.from == pointed || a.to == pointed : a == chosen)));
-  const related = new Set([pointed, ...[...focused].flatMap((a) => [a.from, a.to])]);
+const Arrows = ({ lines, toneOf }) => html`<svg width="1" height="1" aria-hidden="true">
+  ${outcomes.map((o) => html`
+    <marker id=${o} class=${o} markerUnits="userSpaceOnUse" markerWidth="7" markerHeight="7" refX="6.5" refY="3.5" orient="auto"><path d="M0 0L7 3.5L0 7z" /></marker>`)}
+  ${[...lines].reverse().map(({ arrow, outcome, path }) => html`
+    <a key=${arrow.id} href=${arrowLink(arrow)} tabindex="-1">
+      <title>${arrowName(arrow)}</title>
+      <path class="arrow ${outcome} ${toneOf(arrow)}" d=${path} marker-end="url(#${outcome})" />
+      <path class="target" d=${path} />
+    </a>`)}
+</svg>`;
 
-  const boxes = points.map((p) => ({ ...p, width: cardWidth, height: cardHeight })); // that a label must not cover
-  const drawn = (crowded ? [...focused] : graph.arrows).map((a) => {
-    const [from, to, parts] = [at(a.from), at(a.to), partsOf(a)];
-    const route = from == to ? loop(from)
-      : scope.workload ? spoke(from, to, a.from.startsWith("from ")) : between(from, to, crowded ? [] : points, ids.has(`${a.to} ${a.from}`));
-    const size = { width: parts.reduce((sum, p) => sum + 17 + 7 * p.text.length, 6), height: 22 };
-    const free = (/** @type {Point} */ p) => scope.workload || !boxes.some((b) => near(b, p, (b.width + size.width) / 2, (b.height + size.height) / 2));
-    const spot = a.routine ? undefined : route.spots.find(free);
-    if (spot) boxes.push({ ...spot, ...size });
-    return { arrow: a, parts, path: route.path, spot, tone: focused.has(a) ? "near" : pointed || a.routine ? "far" : "" };
-  });
+/**
+ * @param {import("./levels.js").Picture & {layout: import("./places.js").Layout, controls: {current?: import("./viewport.js").Controls}}} props
+ */
+export function Drawing({ graph, scope, facts, selection, layout, controls }) {
+  /** @type {Line[]} */
+  const lines = useMemo(() => {
+    const all = routesOf(layout, graph.arrows).map((route, i) => ({ ...route, arrow: graph.arrows[i], outcome: worstOf(graph.arrows[i]) }));
+    return all.sort((a, b) => outcomes.indexOf(a.outcome) - outcomes.indexOf(b.outcome));
+  }, [graph, layout]);
 
-  const height = points.reduce((most, p) => Math.max(most, p.y), 0) + cardHeight / 2 + 16;
-  const style = (/** @type {Point} */ p) => ({ left: `${p.x}px`, top: `${p.y}px` });
-  return html`<div class="drawing" role="group" aria-label="Map" style=${{ width: `${width}px`, height: `${height}px` }}>
-    <svg width=${width} height=${height} aria-hidden="true">
-      ${outcomes.map((o) => html`
-        <marker id=${o} class=${o} markerUnits="userSpaceOnUse" markerWidth="10" markerHeight="8" refX="9" refY="4" orient="auto"><path d="M0 0L10 4L0 8z" /></marker>`)}
-      ${[...outcomes].reverse().map((o) => drawn.filter((d) => d.parts[0].outcome == o).map((d) => html`
-        <path class="arrow ${o} ${d.tone}" d=${d.path} marker-end="url(#${o})" />`))}
-    </svg>
+  /** @type {(cards: string[], arrows: Arrow[]) => Point[]} */
+  const pointsOf = (cards, arrows) => [...cards.map((id) => placeOf(layout, id)), ...arrows.flatMap((a) => layout.bends.get(a.id) ?? [])];
+  const ids = graph.cards.map((c) => c.id);
+  const whole = boxAround(pointsOf(ids, graph.arrows));
+  const selected = selection.cards.length > 0 ? boxAround(pointsOf(selection.cards, selection.arrow ? [selection.arrow] : [])) : undefined;
+
+  // The card under the pointer shows its arrows and its peers, and the rest fades.
+  const [pointedAt, point] = useState("");
+  const pointed = ids.includes(pointedAt) ? pointedAt : "";
+  const touched = graph.arrows.filter((a) => a.from == pointed || a.to == pointed);
+  const peers = new Set(touched.flatMap((a) => [a.from, a.to]));
+  /** @type {(arrow: Arrow) => string} */
+  const toneOf = (arrow) => (arrow == selection.arrow || touched.includes(arrow) ? "near" : pointed ? "far" : "");
+  /** @type {(id: string) => string} */
+  const cardTone = (id) => (id == pointed || selection.cards.includes(id) ? "near" : pointed && !peers.has(id) ? "far" : "");
+
+  const labels = labelsOf(lines, pointsOf(ids, []), (part) => Boolean(scope.workload) || part.edges.some((e) => e == selection.edge));
+  return html`<${Viewport} whole=${whole} selection=${selected} controls=${controls}>
+    <${Arrows} lines=${lines} toneOf=${toneOf} />
     ${graph.cards.map((c) => html`
-      <a key=${c.id} class="node ${c.scope.workload ? "workload" : "namespace"} ${related.has(c.id) ? "near" : ""}" style=${style(at(c.id))}
+      <a key=${c.id} class="node ${classOf(c, scope)} ${cardTone(c.id)}" style=${styleAt(placeOf(layout, c.id))}
         href=${scopeLink(c.scope)} title=${c.title} aria-current=${Boolean(scope.workload) && c.id.startsWith("in ")}
         onMouseMove=${() => point(c.id)} onMouseLeave=${() => point("")} onFocus=${() => point(c.id)} onBlur=${() => point("")}>
-        <b>${c.title}</b><small>${subtitle(c, scope)}</small>
-        ${!c.scope.workload && html`<${Mode} mode=${modes?.[c.title]} />`}
-        <${SettledTag} results=${settled} scope=${c.scope} />
-        ${!scope.workload && html`<span class="alarms">
-          <${Alarm} number=${c.cut} kind="cut" /><${Alarm} number=${c.denied} kind="denied" /><${Alarm} number=${c.audit} kind="audited" />
-        </span>`}
+        <${CardFace} card=${c} level=${scope} facts=${facts} />
       </a>`)}
-    ${drawn.map((d) => d.spot && d.tone != "far" && html`<span key=${d.arrow.id} class="ports" style=${style(d.spot)}>
-      ${d.parts.map((part) => html`<${Port} arrow=${d.arrow} part=${part} chosen=${edge} />`)}
+    ${labels.map(({ arrow, parts, spot }) => html`<span key=${arrow.id} class="ports ${toneOf(arrow)}" style=${styleAt(spot)}>
+      ${parts.map((part) => html`<${Port} arrow=${arrow} part=${part} selection=${selection} />`)}
     </span>`)}
-  </div>`;
+  <//>`;
 }

@@ -2,9 +2,9 @@
 import { useMemo, useState } from "./lib/hooks.js";
 import { count, fullName, html } from "./common.js";
 import { blocksOf, edgeOf, endOf, matches } from "./cells.js";
-import { edgeLink } from "./drawing.js";
 import { edgeName } from "./graph.js";
-import { Levels } from "./map.js";
+import { Levels } from "./levels.js";
+import { edgeLink } from "./links.js";
 import { Menus } from "./menus.js";
 
 /** @typedef {import("./cells.js").Block} Block */

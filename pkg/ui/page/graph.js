@@ -1,5 +1,5 @@
 // Sums connections up to the cards and arrows of one level: all namespaces, one namespace or one workload.
-import { count, fullName } from "./common.js";
+import { fullName } from "./common.js";
 
 /**
  * @typedef {{namespace: string, name: string}} Workload
@@ -7,9 +7,15 @@ import { count, fullName } from "./common.js";
  *   cut and unjudged are about unapplied files, and closed is a denial that needs no action
  * @typedef {{source: Workload, destination: Workload, port: string, outcome: Outcome, flow: string, kind?: string, note?: string, recorded?: Outcome}} Edge
  *   kind says why it is routine, and note follows its port in the list
+ * @typedef {{edge: Edge, on: Workload, letter: string}} Mark a routine edge that is a letter on the card of one end
  * @typedef {{namespace?: string, workload?: string}} Scope
- * @typedef {{id: string, title: string, scope: Scope, members: Set<string>} & Record<Outcome, number>} Card
- * @typedef {{id: string, from: string, to: string, edges: Edge[], routine?: boolean}} Arrow
+ * @typedef {object} Contents
+ * @property {Set<string>} members
+ * @property {Set<string>} letters of its marks
+ * @property {Set<string>} ports on which its arrows arrive
+ * @property {boolean} isClient an arrow begins at it
+ * @typedef {{id: string, title: string, scope: Scope} & Contents & Record<Outcome, number>} Card
+ * @typedef {{id: string, from: string, to: string, edges: Edge[]}} Arrow
  * @typedef {{cards: Card[], arrows: Arrow[], edges: Edge[]}} Graph
  */
 
@@ -62,46 +68,76 @@ export const hasVerdict = (e, verdict) => !verdict || e.outcome == verdict || e.
 /** @type {(scope: Scope, e: Edge) => boolean} */
 export const touches = (scope, e) => holds(scope, e.source) || holds(scope, e.destination);
 
-/** @type {(card: Card, scope: Scope) => string} */
-export function subtitle(card, scope) {
-  if (card.scope.workload) return card.scope.namespace == scope.namespace ? "" : card.scope.namespace ?? "";
-  if (scope.namespace && card.members.size <= 2) return [...card.members].sort().join(", ");
-  return count(card.members.size, [outside, nodes, unknownPods].includes(card.title) ? "peer" : "workload");
+/** @type {(namespace?: string) => boolean} whether it stands for ends that are no known pods */
+export const isPseudo = (namespace = "") => [outside, nodes, unknownPods].includes(namespace);
+
+/** @type {(outcome: Outcome) => boolean} whether it may need action */
+export const isUrgent = (outcome) => outcome != "allowed" && outcome != "closed";
+
+/** @type {(arrow: Arrow) => Outcome} */
+export const worstOf = (arrow) => outcomes.find((o) => arrow.edges.some((e) => e.outcome == o)) ?? "allowed";
+
+/**
+ * Returns the card of an end. A peer of one workload, a node and an outside host have one card as a client and
+ * another as a server, so that arrows point from left to right.
+ * @type {(scope: Scope, w: Workload, side: "from" | "to") => {id: string, title: string, scope: Scope}}
+ */
+export function cardFor(scope, w, side) {
+  const namespace = namespaceOf(w);
+  const workload = scope.workload || namespace == scope.namespace ? memberName(w) : "";
+
+  const isChosen = Boolean(scope.namespace) && holds(scope, w);
+  const hasSides = !isChosen && (Boolean(scope.workload) || isPseudo(namespace));
+  const place = hasSides ? side : holds(scope, w) ? "in" : "other";
+  return { id: `${place} ${namespace}/${workload}`, title: workload || namespace, scope: { namespace, workload } };
 }
 
 /**
- * Around one workload, the ids of cards begin with "from" or "to", so a peer may have a card on each side.
- * @type {(all: Edge[], scope: Scope) => Graph}
+ * Reports whether an edge is only listed. Each rollout leaves harmless calls of pods that were not known yet, or no longer.
+ * @type {(scope: Scope, e: Edge) => boolean}
  */
-export function graphOf(all, scope) {
-  const edges = all.filter((e) => touches(scope, e));
+function isOnlyListed(scope, e) {
+  const isHarmless = e.outcome == "closed" || (e.outcome == "allowed" && Boolean(e.kind));
+  const hasUnknownPod = [e.source, e.destination].some((w) => namespaceOf(w) == unknownPods);
+  return isHarmless && hasUnknownPod && !scope.workload && scope.namespace != unknownPods;
+}
+
+/** @type {(all: Edge[], marks: Mark[], scope: Scope) => Graph} */
+export function graphOf(all, marks, scope) {
   /** @type {Map<string, Card>} */
   const cards = new Map();
-  /** @type {Map<string, Arrow>} */
-  const arrows = new Map();
-  /** @type {(w: Workload, side: string) => Card} */
+  /** @type {(w: Workload, side: "from" | "to") => Card} */
   const cardOf = (w, side) => {
-    const namespace = namespaceOf(w);
-    const workload = scope.workload || namespace == scope.namespace ? memberName(w) : "";
-    const id = `${holds(scope, w) ? "in" : scope.workload ? side : "other"} ${namespace}/${workload}`;
-    const card = cards.get(id) ?? { id, title: workload || namespace, scope: { namespace, workload }, members: new Set(), ...noEdges };
-    cards.set(id, card);
+    const named = cardFor(scope, w, side);
+    const card = cards.get(named.id) ?? { ...named, members: new Set(), letters: new Set(), ports: new Set(), isClient: false, ...noEdges };
+    cards.set(card.id, card);
     card.members.add(memberName(w));
     return card;
   };
-  for (const e of edges) {
+
+  for (const { edge, on, letter } of marks) {
+    if (edge.outcome == "allowed") cardOf(on, "from").letters.add(letter);
+  }
+
+  /** @type {Map<string, Arrow>} */
+  const arrows = new Map();
+  const edges = all.filter((e) => touches(scope, e));
+  const drawn = edges.filter((e) => !isOnlyListed(scope, e));
+  for (const e of drawn.length > 0 ? drawn : edges) {
     const from = cardOf(e.source, "from");
     const to = cardOf(e.destination, "to");
     for (const card of new Set([from, to])) card[e.outcome]++;
     if (from == to && !scope.namespace) continue;
+
     const id = `${from.id} ${to.id}`;
     const arrow = arrows.get(id) ?? { id, from: from.id, to: to.id, edges: [] };
     arrows.set(id, arrow);
     arrow.edges.push(e);
+
+    from.isClient = true;
+    if (e.outcome == "allowed") to.ports.add(e.port);
   }
-  // Nearly all pods ask the name servers, which would hide the shape of an application.
-  const lookups = [...arrows.values()].filter((a) => a.edges.every((e) => e.outcome == "allowed" && e.port.startsWith("53/")));
-  for (const a of lookups) a.routine = !scope.workload && lookups.length > 3 && lookups.length < arrows.size;
+
   /** @type {(a: {id: string}, b: {id: string}) => number} */
   const byId = (a, b) => alphabetical(a.id, b.id);
   return { edges, cards: [...cards.values()].sort(byId), arrows: [...arrows.values()].sort(byId) };

@@ -20,7 +20,7 @@ const times = [["", "Whole history"], ["1m", "Last minute"], ["5m", "Last 5 minu
 export function Menus({ now, namespaces, live }) {
   const names = [...new Set(namespaces)].filter(Boolean).sort(alphabetical).concat(live ? [nodes, outside] : outside);
   return [
-    Menu({ label: "Namespace", value: now.namespace, options: [["", "All namespaces"], ...names.map((n) => [n, n])], changes: (namespace) => ({ namespace, workload: "" }) }),
+    Menu({ label: "Namespace", value: now.namespace, options: [["", "All namespaces"], ...names.map((n) => [n, n])], changes: (namespace) => ({ namespace, workload: "", as: "" }) }),
     Menu({ label: "Verdict", value: now.verdict, options: live ? [...verdicts, ["audit", "Audit"]] : verdicts, changes: (verdict) => ({ verdict }) }),
     live && Menu({ label: "Time", value: now.since, options: times, changes: (since) => ({ since }) }),
   ];

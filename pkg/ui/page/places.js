@@ -1,134 +1,121 @@
-// Places cards on a grid that grows downwards. A card keeps its place, so new flows move nothing.
+// The places of cards. A card keeps its place, so new flows move nothing.
 
 /**
+ * @typedef {import("./graph.js").Arrow} Arrow
  * @typedef {import("./graph.js").Graph} Graph
  * @typedef {{x: number, y: number}} Point
- * @typedef {Map<string, Point>} Places the middles of cards, by id
- * @typedef {(graph: Graph, places: Places, width: number) => void} Placer
+ * @typedef {{width: number, height: number}} Size
+ * @typedef {Point & Size} Box its point is the upper left corner
+ * @typedef {object} Layout
+ * @property {Map<string, Point>} places the middles of cards
+ * @property {Map<string, Point[]>} bends where each arrow passes the columns between its ends
  */
 
-export const cardWidth = 148;
-export const cardHeight = 52;
-const left = cardWidth / 2 + 20;
-const top = cardHeight / 2 + 44;
+export const cardWidth = 140;
+export const cardHeight = 46;
+export const rowGap = 24; // has room for tags and loops
 
-/**
- * A crowded level is sorted by name, and shows only the arrows of the card under the pointer.
- * @param {Graph} graph
- */
-export const isCrowded = ({ cards, arrows }) => cards.length > 28 || arrows.filter((a) => !a.routine).length > 60;
+const row = cardHeight + rowGap;
+const newColumn = cardWidth + 70; // its distance from the last one
+const step = 8; // of the search for a free place
 
 /** @type {(a: Point, b: Point, marginX: number, marginY: number) => boolean} */
 export const near = (a, b, marginX, marginY) => Math.abs(a.x - b.x) < marginX && Math.abs(a.y - b.y) < marginY;
 
-/**
- * Returns the first n free places of a grid. Every other column is lower by shift.
- * @type {(places: Places, n: number, grid: {width: number, column: number, row: number, shift: number}) => Point[]}
- */
-function freePlaces(places, n, { width, column, row, shift }) {
-  const columns = 1 + Math.floor((width - 2 * left) / column);
-  const taken = [...places.values()];
-  const free = [];
-  for (let i = 0; free.length < n; i++) {
-    const c = i % columns;
-    const p = { x: Math.round(left + (c * (width - 2 * left)) / (columns - 1)), y: top + Math.floor(i / columns) * row + (c % 2) * shift };
-    if (!taken.some((t) => near(t, p, cardWidth + 10, cardHeight + 10))) free.push(p);
+/** @type {(layout: Layout, id: string) => Point} */
+export const placeOf = (layout, id) => /** @type {Point} */ (layout.places.get(id));
+
+/** @type {(layout: Layout) => Point[]} */
+export const pointsOf = ({ places, bends }) => [...places.values(), ...[...bends.values()].flat()];
+
+/** @type {(layout: Layout) => number[]} their middles, from the left */
+export const columnsOf = ({ places }) => [...new Set([...places.values()].map((p) => p.x))].sort((a, b) => a - b);
+
+/** @type {(points: Point[]) => Box} the box around cards at these points, with their tags */
+export function boxAround(points) {
+  if (points.length == 0) return { x: 0, y: 0, width: 0, height: 0 };
+
+  const xs = points.map((p) => p.x);
+  const ys = points.map((p) => p.y);
+  const x = Math.min(...xs);
+  const y = Math.min(...ys);
+  return { x: x - cardWidth / 2, y: y - row / 2, width: Math.max(...xs) - x + cardWidth, height: Math.max(...ys) - y + row };
+}
+
+/** @type {(wanted: Point, isTaken: (p: Point) => boolean) => Point} the nearest free point above or below */
+function nearestFree({ x, y }, isTaken) {
+  for (let distance = 0; ; distance += step) {
+    const free = [{ x, y: y + distance }, { x, y: y - distance }].find((p) => !isTaken(p));
+    if (free) return free;
   }
-  return free;
 }
 
-/** @type {(a: Point, b: Point, p: Point) => number} */
-const side = (a, b, p) => (b.x - a.x) * (p.y - a.y) - (b.y - a.y) * (p.x - a.x);
+/** @type {(layout: Layout, arrows: Arrow[], id: string) => Point | undefined} the place before its servers, or behind its clients */
+function besideNeighbours(layout, arrows, id) {
+  const servers = arrows.flatMap((a) => (a.from == id && layout.places.get(a.to)) || []);
+  const clients = arrows.flatMap((a) => (a.to == id && layout.places.get(a.from)) || []);
+  const all = [...servers, ...clients];
+  if (all.length == 0) return;
 
-/**
- * Reports whether the line from a to b touches the card at p.
- * @type {(a: Point, b: Point, p: Point) => boolean}
- */
-function touches(a, b, p) {
-  if (p == a || p == b || (p.x - a.x) * (p.x - b.x) > 0 || (p.y - a.y) * (p.y - b.y) > 0) return false;
-  return Math.abs(side(a, b, p)) < Math.abs(b.x - a.x) * (cardHeight / 2 + 24) + Math.abs(b.y - a.y) * (cardWidth / 2 + 10);
+  const direction = servers.length > 0 ? -1 : 1;
+  const outermost = servers.length > 0 ? Math.min(...servers.map((p) => p.x)) : Math.max(...clients.map((p) => p.x));
+  const columns = columnsOf(layout);
+  const x = columns[columns.indexOf(outermost) + direction] ?? outermost + direction * newColumn;
+  return { x, y: all.reduce((sum, p) => sum + p.y, 0) / all.length };
 }
 
-/**
- * Rates a drawing: arrows should be short but have room for a label, point right, and avoid cards and each other.
- * @type {(links: number[][], at: Point[], middle: Point) => number}
- */
-function cost(links, at, middle) {
-  const length = Math.max(280, Math.min(520, 60 + (130 * links.length) / at.length));
-  let sum = 0;
-  for (const p of at) sum += (Math.abs(p.x - middle.x) + 2 * Math.abs(p.y - middle.y)) / 20;
-  links.forEach((link, i) => {
-    const a = at[link[0]], b = at[link[1]];
-    sum += Math.abs(Math.sqrt((a.x - b.x) ** 2 + (a.y - b.y) ** 2) - length) + (b.x < a.x ? 140 : b.x == a.x ? 70 : 0);
-    for (const p of at) if (touches(a, b, p)) sum += 900;
-    for (let k = 0; k < i; k++) {
-      const c = at[links[k][0]], d = at[links[k][1]];
-      if (side(a, b, c) * side(a, b, d) < 0 && side(c, d, a) * side(c, d, b) < 0) sum += 80_000 / length;
-    }
-  });
-  return sum;
-}
+/** @type {(layout: Layout, graph: Graph) => void} */
+function placeNewCards(layout, { cards, arrows }) {
+  const box = boxAround(pointsOf(layout));
+  const added = cards.filter((c) => !layout.places.has(c.id));
+  const bends = [...layout.bends.values()].flat();
 
-/**
- * Swaps new cards among the free places, and tolerates ever less loss. The result is the same for the same graph.
- * @type {Placer}
- */
-function byArrows({ cards, arrows }, places, width) {
-  const ids = cards.map((c) => c.id).sort((a, b) => Number(places.has(a)) - Number(places.has(b)));
-  const pinned = ids.flatMap((id) => places.get(id) ?? []);
-  const added = ids.length - pinned.length;
-  const free = freePlaces(places, Math.max(added + 6, (ids.length > 7 ? 20 : 16) - places.size), { width, column: 225, row: 112, shift: 56 });
-  const links = arrows.filter((a) => a.from != a.to && !a.routine).map((a) => [ids.indexOf(a.from), ids.indexOf(a.to)]);
-  const rate = () => cost(links, free.slice(0, added).concat(pinned), { x: width / 2, y: 240 });
-  let seed = 1;
-  /** @param {number} n */
-  const random = (n) => (seed = (seed * 48271) % 2147483647) % n;
-  const steps = 500 * added;
-  for (let step = steps, now = rate(); step > 0; step--) {
-    const i = random(added), k = random(free.length);
-    [free[i], free[k]] = [free[k], free[i]];
-    const next = rate();
-    if (next < now + 800 * (step / steps) ** 2) now = next;
-    else [free[i], free[k]] = [free[k], free[i]];
+  /** @type {(p: Point) => boolean} */
+  const isTaken = (p) => [...layout.places.values()].some((q) => near(p, q, cardWidth, row)) || bends.some((q) => near(p, q, cardWidth, row / 2));
+
+  // Cards without a neighbour fill rows below the others.
+  const columns = columnsOf(layout);
+  while (columns.length < Math.sqrt(added.length / 2)) columns.push((columns.at(-1) ?? 0) + newColumn);
+  let loose = 0;
+  /** @type {(i: number) => Point} */
+  const below = (i) => ({ x: columns[i % columns.length], y: box.y + box.height + row / 2 + Math.floor(i / columns.length) * row });
+  for (const { id } of added) {
+    const wanted = besideNeighbours(layout, arrows, id) ?? below(loose++);
+    layout.places.set(id, nearestFree(wanted, isTaken));
   }
-  ids.slice(0, added).forEach((id, i) => places.set(id, free[i]));
 }
 
-/** @type {Placer} */
-function byName({ cards }, places, width) {
-  const added = cards.filter((c) => !places.has(c.id));
-  const row = Math.max(cardHeight + 18, Math.min(110, Math.floor(2900 / cards.length)));
-  freePlaces(places, added.length, { width, column: cardWidth + 24, row, shift: 0 }).forEach((p, i) => places.set(added[i].id, p));
-}
+/** @type {(layout: Layout, arrow: Arrow) => Point[]} a way between the cards of each column that the arrow passes */
+function bendsAroundCards(layout, arrow) {
+  const from = placeOf(layout, arrow.from);
+  const to = placeOf(layout, arrow.to);
+  const cards = [...layout.places.values()];
+  const passed = columnsOf(layout).filter((x) => (x - from.x) * (x - to.x) < 0);
+  if (to.x < from.x) passed.reverse();
 
-/**
- * Puts the clients of a workload on its left, and its servers on its right.
- * @type {Placer}
- */
-function around({ cards }, places, width) {
-  const row = cardHeight + 14;
-  const columns = ["from ", "in ", "to "].map((prefix) => cards.filter((c) => c.id.startsWith(prefix)));
-  const rows = Math.min(9, Math.max(5, ...columns.map((column) => column.length)));
-  columns.forEach((column, i) => {
-    const x = left + (i * (width - 2 * left)) / 2;
-    const taken = [...places.values()].filter((p) => p.x == x).map((p) => p.y);
-    let y = top + (taken.length ? (taken[0] - top) % row : (row * Math.max(0, rows - column.length)) / 2);
-    for (const { id } of column.filter((c) => !places.has(c.id))) {
-      while (taken.includes(y)) y += row;
-      places.set(id, { x, y });
-      y += row;
-    }
+  return passed.map((x) => {
+    const straight = { x, y: from.y + ((x - from.x) / (to.x - from.x)) * (to.y - from.y) };
+    return nearestFree(straight, (p) => cards.some((card) => near(card, p, cardWidth, cardHeight / 2 + step / 2)));
   });
 }
 
 /**
- * Adds a place for each card that has none. Only then does it free those of cards that have left, such as ended Jobs.
- * @type {(graph: Graph, places: Places, width: number, ofWorkload: boolean) => void}
+ * Adds the cards and arrows that a layout lacks, and reports whether there were any.
+ * Only then does it free the places of those that have left, such as ended Jobs.
+ * @type {(layout: Layout, graph: Graph) => boolean}
  */
-export function place(graph, places, width, ofWorkload) {
-  if (graph.cards.every((c) => places.has(c.id))) return;
-  const present = new Set(graph.cards.map((c) => c.id));
-  for (const id of places.keys()) if (!present.has(id)) places.delete(id);
-  const placer = ofWorkload ? around : isCrowded(graph) ? byName : byArrows;
-  placer(graph, places, width);
+export function extend(layout, graph) {
+  const { places, bends } = layout;
+  if (graph.cards.every((c) => places.has(c.id)) && graph.arrows.every((a) => bends.has(a.id))) return false;
+
+  const present = new Set([...graph.cards, ...graph.arrows].map((part) => part.id));
+  for (const parts of [places, bends]) {
+    for (const id of parts.keys()) if (!present.has(id)) parts.delete(id);
+  }
+
+  placeNewCards(layout, graph);
+  for (const arrow of graph.arrows) {
+    if (!bends.has(arrow.id)) bends.set(arrow.id, bendsAroundCards(layout, arrow));
+  }
+  return true;
 }

@@ -60,6 +60,7 @@ export function Verdict({ uuid }) {
     ${data.seen && html`<p>${data.seen}</p>`}
     ${data.unapplied && html`<h3>With the unapplied files</h3><ul class="effects">${data.unapplied.map((text) => html`<li>${text}</li>`)}</ul>`}
     ${e.source.forwarded && html`<p>The source address is a node's, and stands for an outside client.</p>`}
+    ${data.hostNetwork?.length > 0 && html`<p>The source may be ${data.hostNetwork.join(" or ")}: a pod with hostNetwork has the address of its node.</p>`}
     ${e.presumed && html`<p>kube-proxy chose the backend; this is the one that enforcement would choose.</p>`}
     ${e.needsLookup && html`<p class="notice">Under enforcement, this passes only after the pod has looked the name up again.</p>`}
     ${traffic(e) && html`<p>${traffic(e)}</p>`}
