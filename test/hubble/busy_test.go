@@ -88,23 +88,25 @@ func busyFlows() (flows []flow.Flow) {
 // serveBusy starts a page with a folder for unapplied files. weir ui would need a cluster for them; test/twin has one.
 func serveBusy(t *testing.T, ns lab.Netns) site {
 	dir := t.TempDir()
+	services := func(agent *server.Server) transport.Services { return withHistory{agent, busyFlows()} }
+	return site{URL: servePage(t, ns, services, &ui.Page{Unapplied: policyFolder(dir)}), Path: dir}
+}
+
+// servePage serves a page in front of an agent with an empty ring, and returns its address.
+func servePage(t *testing.T, ns lab.Netns, services func(*server.Server) transport.Services, page *ui.Page) string {
 	socket := filepath.Join(t.TempDir(), "s")
 	l, err := net.Listen("unix", socket)
 	require.NoError(t, err)
 	agent := &server.Server{Flows: ring.NewOf(&flow.Origin{Node: "n1"}, 1), Agent: withoutPods{}, Socket: socket}
 	go func() {
-		_ = transport.Serve(t.Context(), l, "", transport.Handler(withHistory{agent, busyFlows()}), slog.New(slog.DiscardHandler)) // the page shows a failure
+		_ = transport.Serve(t.Context(), l, "", transport.Handler(services(agent)), slog.New(slog.DiscardHandler)) // the page shows a failure
 	}()
-	source := transport.NewClient(transport.Target{Address: "unix://" + socket})
-	t.Cleanup(func() { source.Close() })
 
-	noFilters := func(string) (*flowv1.Filters, error) { return &flowv1.Filters{}, nil }
-	page := &ui.Page{
-		Secret:    "secret",
-		Source:    source,
-		Filters:   noFilters,
-		Unapplied: policyFolder(dir),
-	}
+	page.Secret = "secret"
+	page.Filters = func(string) (*flowv1.Filters, error) { return &flowv1.Filters{}, nil }
+	page.Source = transport.NewClient(transport.Target{Address: "unix://" + socket})
+	t.Cleanup(func() { page.Source.Close() })
+
 	web := &httptest.Server{Config: &http.Server{Handler: page.Handler()}}
 	require.NoError(t, ns.Do(func() (err error) {
 		web.Listener, err = net.Listen("tcp", "127.0.0.1:0")
@@ -112,5 +114,5 @@ func serveBusy(t *testing.T, ns lab.Netns) site {
 	}))
 	web.Start()
 	t.Cleanup(web.Close)
-	return site{URL: web.URL + "/secret/", Path: dir}
+	return web.URL + "/secret/"
 }
