@@ -22,13 +22,13 @@ import (
 
 var noon = time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
 
-// endNamed takes namespace/workload, host, an address or a DNS name.
+// endNamed takes namespace/workload, host, remote-node, an address or a DNS name.
 func endNamed(name string) *history.End {
 	if namespace, workload, isPod := strings.Cut(name, "/"); isPod {
 		return &history.End{Workload: "Deployment/" + workload, Labels: []string{"k8s:app=" + workload, "k8s:io.kubernetes.pod.namespace=" + namespace}}
 	}
-	if name == "host" {
-		return &history.End{Labels: []string{"reserved:host"}}
+	if name == "host" || name == "remote-node" {
+		return &history.End{Labels: []string{"reserved:" + name}}
 	}
 
 	e := &history.End{Labels: []string{"reserved:world-ipv4"}}
@@ -215,4 +215,17 @@ func TestAScrapeOfAPodThatWasJustStartingIsAScrape(t *testing.T) {
 		call("ops/collector", "shop/new", 9100, starting),
 	)
 	require.Equal(t, scrapes, s.findRoutine()[edgeKey{"ops", "collector", "shop", "new", "9100/TCP"}])
+}
+
+func TestAScrapeOfANodeThatWasJustJoiningIsAScrape(t *testing.T) {
+	kinds := snapshotOf(
+		call("ops/collector", "shop/a", 9100),
+		call("ops/collector", "shop/b", 9100),
+		call("ops/collector", "shop/c", 9100),
+		call("ops/collector", "remote-node", 9962),
+		call("ops/collector", "192.0.2.3", 9962),
+		call("ops/collector", "192.0.2.3", 443),
+	).findRoutine()
+	require.Equal(t, scrapes, kinds[edgeKey{"ops", "collector", "", "world", "9962/TCP"}])
+	require.Empty(t, kinds[edgeKey{"ops", "collector", "", "world", "443/TCP"}])
 }

@@ -60,11 +60,18 @@ func (s *snapshot) findRoutine() map[edgeKey]string {
 		switch {
 		case c.direct && c.fromOwnNode && c.toPod:
 			kinds[key] = probes
-		case c.direct && scrapers[clientOf(key)] && (c.toPod || c.toNode):
+		case c.direct && scrapers[clientOf(key)] && (c.toPod || c.toNode || mayGoToANode(key, all)):
 			kinds[key] = scrapes
 		}
 	}
 	return kinds
+}
+
+// mayGoToANode reports whether an edge goes to an outside address on a port that its client also calls on other nodes.
+// A node has such an address just before it joins, and after it has left.
+func mayGoToANode(key edgeKey, all map[edgeKey]calls) bool {
+	toNodes := edgeKey{key[0], key[1], otherNode.namespace, otherNode.name, portOf(key)}
+	return serverOf(key) == card{name: labels.NameWorld} && all[toNodes].direct
 }
 
 func isDirect(r *history.Row) bool {
