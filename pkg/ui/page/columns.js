@@ -31,9 +31,13 @@ function newShuffle() {
 function byDagre(cards, arrows, shuffled) {
   // Dagre keeps ids as the keys of objects, so it gets none that a user has chosen.
   const keys = new Map(cards.map((id, i) => [id, `card${i}`]));
-  const g = new dagre.Graph().setGraph({ rankdir: "LR", nodesep: rowGap, edgesep: 7, ranksep: narrowGap });
+  const g = new dagre.Graph().setGraph({ rankdir: "LR", acyclicer: "greedy", nodesep: rowGap, edgesep: 7, ranksep: narrowGap });
   for (const key of keys.values()) g.setNode(key, { width: cardWidth, height: cardHeight });
-  for (const a of arrows) g.setEdge(keys.get(a.from), keys.get(a.to), {});
+
+  // Of two opposite arrows, the one whose calls pass points to the right.
+  const pairs = new Set(arrows.map((a) => `${a.from} ${a.to}`));
+  const leads = (/** @type {Arrow} */ a) => pairs.has(`${a.to} ${a.from}`) && a.edges.some((e) => e.outcome == "allowed");
+  for (const a of arrows) g.setEdge(keys.get(a.from), keys.get(a.to), { weight: leads(a) ? 4 : 1 });
 
   /** @type {(ranked: import("./untangle.js").Ranked, order: Function) => void} */
   const customOrder = (ranked, order) => {
@@ -60,11 +64,12 @@ function byDagre(cards, arrows, shuffled) {
 function bestOrder(arrows) {
   const shuffled = newShuffle();
   const cards = [...new Set(arrows.flatMap((a) => [a.from, a.to]))].sort();
-  if (cards.length > 60 || arrows.length > 120) return byDagre(cards, arrows, shuffled);
+  const byName = byDagre(cards, arrows, shuffled);
+  const isLarge = cards.length > 60 || arrows.length > 120;
+  if (isLarge || countCrossings(routesOf(byName, arrows)) == 0) return byName;
 
-  // The order of the names comes first, so it wins a tie.
-  const tries = Array.from({ length: orders }, (_, i) => {
-    const layout = i == 0 ? byDagre(cards, arrows, shuffled) : byDagre(shuffled(cards), shuffled(arrows), shuffled);
+  const others = Array.from({ length: orders - 1 }, () => byDagre(shuffled(cards), shuffled(arrows), shuffled));
+  const tries = [byName, ...others].map((layout) => {
     const cost = countCrossings(routesOf(layout, arrows)) + boxAround(pointsOf(layout)).height / heightPerCrossing;
     return { layout, cost };
   });
@@ -105,11 +110,25 @@ function widen(layout, arrows, room) {
   for (const p of pointsOf(layout)) p.x = moved[columns.indexOf(p.x)];
 }
 
+/**
+ * Moves the rows of a flat layout apart, the further the more arrows a card has.
+ * @type {(layout: Layout, arrows: Arrow[], room: import("./places.js").Size) => void}
+ */
+function heighten(layout, arrows, room) {
+  const box = boxAround(pointsOf(layout));
+  const wanted = (0.75 * room.height) / Math.min(1.1, room.width / box.width);
+  const factor = Math.max(1, Math.min(wanted / box.height, arrows.length / layout.places.size));
+  for (const p of pointsOf(layout)) p.y *= factor;
+}
+
 /** @type {(graph: Graph, room: import("./places.js").Size) => Layout} the same for the same graph and room */
 export function arrange(graph, room) {
   const arrows = graph.arrows.filter((a) => a.from != a.to);
   const layout = arrows.length > 0 ? bestOrder(arrows) : { places: new Map(), bends: new Map() };
-  if (arrows.length > 0) widen(layout, arrows, room);
+  if (arrows.length > 0) {
+    widen(layout, arrows, room);
+    heighten(layout, arrows, room);
+  }
 
   extend(layout, graph);
   return layout;

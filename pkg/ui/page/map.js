@@ -18,7 +18,7 @@ export function MapView({ now }) {
   const { data, error } = useAnswer("map", new URLSearchParams({ q, since, namespace }), 3000);
   const unapplied = useAnswer("unapplied", new URLSearchParams({ q, since }), 15_000);
   const settled = useAnswer("settled", new URLSearchParams({ since, namespace }), 60_000);
-  const open = useAnswer("open", new URLSearchParams({ since }), 15_000);
+  const open = useAnswer("open", new URLSearchParams({ since }), 30_000);
   const results = useMemo(() => resultsOf(settled.data), [settled.data]);
 
   const { edges, marks, kept } = useMemo(() => {

@@ -11,7 +11,10 @@ import { foldPorts } from "./ports.js";
  */
 
 /** @type {(now: Record<string, string>) => string[]} */
-const markedKinds = (now) => now.hide?.split(",").filter((kind) => kind != "none").map(switchOf) ?? kinds.map((k) => k.kind);
+function markedKinds(now) {
+  if (scopeOf(now).workload) return []; // its level has room for all its connections
+  return now.hide?.split(",").filter((kind) => kind != "none").map(switchOf) ?? kinds.map((k) => k.kind);
+}
 
 /** @type {(e: Edge) => boolean} */
 const needsNoAction = (e) => e.outcome == "closed" || (e.outcome == "allowed" && !e.note);
@@ -55,12 +58,15 @@ export function Switches({ now, marks, kept }) {
   const marked = marks.filter((m) => hasVerdict(m.edge, now.verdict)).length;
   const drawn = kept.filter((e) => hasVerdict(e, now.verdict)).length;
 
-  return html`<div class="bar switches">
+  const ofMarks = html`
     <span class="muted">As marks:</span>
     ${kinds.map(({ kind, letter, label, meaning }) => html`
       <${Switch} title="${letter} on a card: it ${meaning}" checked=${chosen.includes(kind)} changes=${{ hide: toggled(kind) }}>
         <i class="letter">${letter}</i>${label}
-      <//>`)}
+      <//>`)}`;
+
+  return html`<div class="bar switches">
+    ${!scopeOf(now).workload && ofMarks}
     <${Switch} title="Many high ports of one pair become a range" checked=${folds} changes=${{ ports: folds ? "all" : "" }}>Fold ports<//>
     ${marked + drawn > 0 && html`<p class="muted">
       ${count(marked, "connection")} marked${drawn > 0 && `; ${drawn} may need action`}

@@ -24,9 +24,9 @@ const pans = { ArrowLeft: [60, 0], ArrowRight: [-60, 0], ArrowUp: [0, 60], Arrow
 /** @type {Record<string, number>} */
 const zooms = { "+": zoomStep, "=": zoomStep, "-": 1 / zoomStep };
 
-/** @type {(box: Box, frame: Size) => View} */
-function fitted(box, frame) {
-  const scale = Math.min(largestFit, (frame.width - 2 * margin) / box.width, (frame.height - margin) / box.height);
+/** @type {(box: Box, frame: Size, largest?: number) => View} */
+function fitted(box, frame, largest = largestFit) {
+  const scale = Math.min(largest, (frame.width - 2 * margin) / box.width, (frame.height - margin) / box.height);
   const x = frame.width / 2 - scale * (box.x + box.width / 2);
   const y = frame.height / 2 - scale * (box.y + box.height / 2);
   return { x, y, scale, isFitted: true };
@@ -44,7 +44,7 @@ const panned = ({ x, y, scale }, dx, dy) => ({ x: x + dx, y: y + dy, scale });
 
 /** @type {(view: View, box: Box, frame: Size) => View} the nearest view that shows the box */
 function revealing(view, box, frame) {
-  const whole = fitted(box, frame);
+  const whole = fitted(box, frame, largestScale);
   if (whole.scale < view.scale - 0.001) return { ...whole, isFitted: false };
 
   /** @type {(begin: number, length: number, room: number) => number} */
