@@ -1,10 +1,11 @@
 // Checks in Chromium that the map can be read and used; test/hubble starts it. Arguments: the browser, and the pages of
-// a recorded month, of 25 workloads and of 40 namespaces. SCREENSHOTS names a folder for pictures.
+// a recorded month, of that month with a hostNetwork client and open pods, of 25 workloads and of 40 namespaces.
+// SCREENSHOTS names a folder for pictures.
 import assert from "node:assert/strict";
 import axe from "axe-core";
 import { chromium } from "playwright-core";
 
-const [executablePath, month, store, forty] = process.argv.slice(2);
+const [executablePath, recorded, month, store, forty] = process.argv.slice(2);
 const browser = await chromium.launch({ executablePath, args: ["--no-proxy-server", "--disable-gpu"] });
 const laptop = { width: 1280, height: 800 };
 const desktop = { width: 1920, height: 1080 };
@@ -71,7 +72,7 @@ async function checkLayout(name, crossingsBelow) {
 
   const { arrows, crossings, throughCards } = await page.evaluate(measureArrows);
   console.log(`  ${name}: ${await countOf(".node")} cards, ${arrows} arrows, ${crossings} crossings`);
-  if (crossings >= crossingsBelow) faults.push(`${name}: ${crossings} crossings`);
+  assert.ok(crossings < crossingsBelow);
   assert.equal(throughCards, 0);
 }
 
@@ -115,14 +116,23 @@ async function takePictures() {
       }
     }
   }
+
+  await page.setViewportSize({ width: 1440, height: 900 });
+  await open(month, ".open-tag");
+  await denial();
+  await page.mouse.move(0, 0);
+  await page.screenshot({ path: `${process.env.SCREENSHOTS}/page.png` });
   await page.setViewportSize(laptop);
 }
 
 const steps = {
   async "a month's namespaces fit the window, with few crossings"() {
-    await open(month, ".node");
+    await open(recorded, ".node");
     assert.deepEqual(await outOfView(".node"), []);
     await checkLayout("the month", 15);
+
+    await open(month, ".node");
+    await checkLayout("with the arrows of its ingress controller", 18);
     await checkAccessibility();
   },
 
@@ -161,6 +171,7 @@ const steps = {
   },
 
   async "a selected connection stays in view beside its panel"() {
+    for (const key of "++") await page.keyboard.press(key);
     await click(".denials a", "shop/orders →");
     await see("aside .badge", "denied");
     assert.equal(await countOf(".node.near"), 2);

@@ -252,7 +252,7 @@ const steps = {
 
   async "the label of a denial leads to its policy"() {
     await click('.port[title="data/cron → shop/db 5432/TCP denied"]');
-    await see(".remedy pre", /kind: NetworkPolicy.*app: db.*metadata.name: data.*5432/s);
+    await see(".remedy pre", /kind: CiliumNetworkPolicy.*app: db.*namespace: data.*5432/s);
     await look("60-denial");
   },
 

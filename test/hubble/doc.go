@@ -2,7 +2,7 @@
 //
 // # What
 //
-// A relay over three nodes with mutual TLS, and pkg/ui/browser.test.js in Chromium.
+// A relay over three nodes with mutual TLS, and the scripts pkg/ui/*.test.js in Chromium.
 //
 // # Neighbours
 //
@@ -11,7 +11,7 @@
 // # Rules
 //
 // The browser runs in a namespace without a network. If SCREENSHOTS names a folder, it gets
-// a picture of each view in both themes. docs/page.png shows a lab of examples/shop after six calls by "weir lab exec".
+// a picture of each view in both themes. docs/page.png is the page.png of TestTheMapIsLegibleInChromium.
 //
 // # Try it
 //

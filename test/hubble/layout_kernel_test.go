@@ -37,13 +37,18 @@ func TestTheMapIsLegibleInChromium(t *testing.T) {
 		return servePage(t, ns, services, &ui.Page{})
 	}
 
-	month := serve(recordedMonth(t), "shop/coupons", "shop/invoicer", "wiki/wiki-worker")
+	// The agents of that cluster did not name its ingress controller yet.
+	named := recordedMonth(t)
+	named.Nodes[0].HostNetwork = []string{"ingress/haproxy-ingress", "kube-system/kube-router"}
+
+	recorded := serve(recordedMonth(t))
+	month := serve(named, "shop/coupons", "shop/invoicer", "wiki/wiki-worker")
 	store := serve(recordOfCalls(t, "testdata/store.txt"), "store/images", "store/migrate")
 	forty := serve(recordOfCalls(t, "testdata/forty-namespaces.txt"), "ci/", "docs/")
 
 	path, err := exec.LookPath(browser)
 	require.NoError(t, err)
-	t.Log(run(t, ns, "node", "../../pkg/ui/layout.test.js", path, month, store, forty))
+	t.Log(run(t, ns, "node", "../../pkg/ui/layout.test.js", path, recorded, month, store, forty))
 }
 
 // recordedCluster answers for the nodes of a record. One policy isolates all its pods, except those whose names begin like one of open.
@@ -94,8 +99,8 @@ func (c recordedCluster) ListPolicies(context.Context, *flowv1.ListPoliciesReque
 	return &flowv1.ListPoliciesResponse{Policies: []*flowv1.Policy{policy}}, nil
 }
 
-// recordedMonth returns the history of a real cluster, with what only its agents could add: the workloads in the nodes'
-// network, and the reviews. These say that all denials before the last ten minutes are mended.
+// recordedMonth returns the history of a real cluster. A saved record has no reviews, so it adds some, which say
+// that all denials before the last ten minutes are mended.
 func recordedMonth(t *testing.T) *history.Record {
 	packed, err := os.ReadFile("testdata/month.jsonl.gz")
 	require.NoError(t, err)
@@ -104,7 +109,6 @@ func recordedMonth(t *testing.T) *history.Record {
 	record, err := history.Read(text)
 	require.NoError(t, err)
 
-	record.Nodes[0].HostNetwork = []string{"ingress/haproxy-ingress", "kube-system/kube-router"}
 	for _, r := range record.Rows() {
 		switch {
 		case r.Outcome != history.Denied:
