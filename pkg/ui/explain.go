@@ -48,8 +48,8 @@ func (p *Page) explanation(ctx context.Context, name string) ([]byte, error) {
 	}
 
 	fields["remedy"] = r
-	if s := p.history.last.Load(); s != nil && comesFromANode(x) {
-		fields["hostNetwork"] = s.hostNetworkClients()
+	if comesFromANode(x) {
+		fields["hostNetwork"] = p.history.last.Load().hostNetworkClients()
 	}
 	return withFields(x, fields)
 }

@@ -56,6 +56,10 @@ func nameAPIServerInRings(m *flowv1.GetMapResponse) {
 // hostNetworkClients returns the workloads that a call from a node may stand for, as namespace/name.
 // It leaves out kube-system and Weir, which run in the network of every cluster's nodes.
 func (s *snapshot) hostNetworkClients() []string {
+	if s == nil { // no history was read
+		return nil
+	}
+
 	clients := map[string]bool{}
 	for _, n := range s.Nodes {
 		for _, workload := range n.HostNetwork {
