@@ -42,7 +42,7 @@ func TestChainedMonthWithIsolatedNamespaces(t *testing.T) {
 	var err error
 	m.transcript, err = os.Create(filepath.Join(m.reports, "transcript.txt"))
 	require.NoError(t, err)
-	defer m.transcript.Close()
+	defer func() { assert.NoError(t, m.transcript.Close()) }()
 
 	m.startWorkloads()
 	for _, step := range []struct {
