@@ -54,6 +54,22 @@ func TestALateReplyIsNoDenial(t *testing.T) {
 	assert.True(t, isRecorded(dropped(db, 2000, web, 51820, 0)), "a datagram to a high port")
 }
 
+func TestTheAnswerToAQueryFromBeforeTheRecordIsNoCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, node{}, 1, t.TempDir())
+		answer := verdict(41000)
+		answer.Protocol, answer.Source.Port = types.ProtoUDP, 53
+
+		r.Observe(answer)
+		assert.Empty(t, r.Rows())
+
+		call := *answer
+		call.Source.Port = 2000
+		r.Observe(&call)
+		assert.Len(t, r.Rows(), 1)
+	})
+}
+
 func TestAScanLeavesRoomInTheInbox(t *testing.T) {
 	r := newRecorder(node{}, 1, t.TempDir())
 	for port := range uint16(65_000) {

@@ -214,7 +214,7 @@ func (r *Recorder) drain() {
 
 	selected := r.node.SelectedKeys()
 	for _, s := range sightings {
-		if row, ok := r.rowOf(&s.flow, selected); ok && !r.precedesAdoption(&row) && !r.isLateReply(&s.flow, &row) {
+		if row, ok := r.rowOf(&s.flow, selected); ok && !r.precedesAdoption(&row) && !isDNSAnswer(&s.flow) && !r.isLateReply(&s.flow, &row) {
 			row.First, row.Last = s.first.UTC(), s.last.UTC()
 			r.add(row)
 		}

@@ -16,6 +16,12 @@ func continuesConnection(f *flow.Flow) bool {
 	return f.TCPFlags&(rst|ack) != 0
 }
 
+// isDNSAnswer reports whether a flow begins with the answer of a name server, as when a pod is adopted after its query.
+// Its row would suggest that the pod admits outside clients, because the answer comes from a cluster IP.
+func isDNSAnswer(f *flow.Flow) bool {
+	return f.Protocol == types.ProtoUDP && f.Source.Port == 53 && f.Destination.Port >= firstClientPort
+}
+
 // isLateReply reports whether a denied packet only answers a connection that has ended. Its row would have the server
 // as its client, raise an alarm, and suggest a rule for a port that never comes again. It needs r.mu.
 func (r *Recorder) isLateReply(f *flow.Flow, row *history.Row) bool {
