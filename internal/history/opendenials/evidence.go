@@ -168,6 +168,7 @@ type memory struct {
 	client  history.Workload
 	repeats bool
 	passed  time.Time
+	closed  time.Time // the last attempt that a success has closed
 }
 
 // evidence returns all but IsCurrent, and updates the memory of the row.
@@ -178,8 +179,15 @@ func (x *callIndex) evidence(r *history.Row, m *memory) Evidence {
 	m.client = r.Client()
 	m.repeats = m.repeats || hasNewClient || series.repeats
 	m.passed = later(m.passed, x.lastSuccess(r))
+
+	// If a denial comes again after a success, one replica may be failing while another succeeds.
+	isSettled := m.closed.IsZero() || time.Since(r.Last) >= quietTime
+	if m.passed.After(r.Last) && isSettled {
+		m.closed = r.Last
+	}
+
 	return Evidence{
-		HasPassed:    m.passed.After(r.Last) && time.Since(r.Last) >= quietTime,
+		HasPassed:    m.closed.Equal(r.Last),
 		Repeats:      m.repeats,
 		HasSuccessor: series.last.After(r.Last),
 	}

@@ -67,13 +67,19 @@ func TestOnlyALaterSuccessOfTheSameCallClosesADenial(t *testing.T) {
 
 func TestSuccessesDoNotHideAReplicaThatKeepsFailing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		denial := attempt(history.Denied, 0)
-		time.Sleep(time.Second)
-		success := attempt(history.Allowed, 0)
-		assert.False(t, evidenceOfFirst(&memory{}, denial, success).HasPassed)
+		var m memory
+		var denial, success *history.Row
+		var closed []bool
+		for range 3 {
+			denial = attempt(history.Denied, 0)
+			time.Sleep(time.Second)
+			success = attempt(history.Allowed, 0)
+			closed = append(closed, evidenceOfFirst(&m, denial, success).HasPassed)
+		}
+		assert.Equal(t, []bool{true, false, false}, closed)
 
 		time.Sleep(quietTime)
-		assert.True(t, evidenceOfFirst(&memory{}, denial, success).HasPassed)
+		assert.True(t, evidenceOfFirst(&m, denial, success).HasPassed)
 	})
 }
 

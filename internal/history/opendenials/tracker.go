@@ -17,7 +17,7 @@ const (
 	reviewEvery = 10 * time.Second
 	// settleTime lets a change of policies reach the kernel, and the first denials of a pod come together.
 	settleTime = 2 * time.Second
-	// quietTime must pass after a denial before a success closes it, because one replica may fail while another succeeds.
+	// quietTime must pass without a denial before a success closes it for a second time.
 	quietTime = 30 * time.Second
 
 	// The time for judging in one review.
