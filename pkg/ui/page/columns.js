@@ -64,7 +64,7 @@ function byDagre(cards, arrows, shuffled) {
 function bestOrder(arrows) {
   const shuffled = newShuffle();
   const cards = [...new Set(arrows.flatMap((a) => [a.from, a.to]))].sort();
-  const byName = byDagre(cards, arrows, shuffled);
+  const byName = byDagre([...cards].reverse(), [...arrows].reverse(), shuffled); // dagre fills a column from below
   const isLarge = cards.length > 60 || arrows.length > 120;
   if (isLarge || countCrossings(routesOf(byName, arrows)) == 0) return byName;
 
