@@ -21,6 +21,10 @@ type recorder interface {
 // reviewer judges denied rows again; internal/history/opendenials has one.
 type reviewer interface {
 	Mark(*history.Record)
+}
+
+// foreignReviewer is a reviewer that also judges the rows of other nodes.
+type foreignReviewer interface {
 	MarkForeign(*history.Record)
 }
 
@@ -45,7 +49,8 @@ func isDenied(row *history.Row) bool { return row.Outcome == history.Denied }
 
 // reviewHistory judges the denied rows of other nodes.
 func (s *Server) reviewHistory(text []byte) (*flowv1.ExplainResponse, error) {
-	if s.Denials == nil {
+	judge, ok := s.Denials.(foreignReviewer)
+	if !ok {
 		return nil, connect.NewError(connect.CodeUnimplemented, errors.New("this server judges no rows"))
 	}
 	record, err := history.Read(bytes.NewReader(text))
@@ -53,7 +58,7 @@ func (s *Server) reviewHistory(text []byte) (*flowv1.ExplainResponse, error) {
 		return nil, connect.NewError(connect.CodeInvalidArgument, err)
 	}
 
-	s.Denials.MarkForeign(record)
+	judge.MarkForeign(record)
 	record.Set = record.Where(isDenied)
 
 	var answer bytes.Buffer
