@@ -55,9 +55,9 @@ func lintJSON(t *testing.T, wantCode int, path string) []lintFinding {
 }
 
 func TestLintFindsEveryTrapOnceAndNothingElse(t *testing.T) {
-	want := slices.Concat(wantedIn(t, "testdata/traps"), wantedIn(t, "testdata/unread"), wantedIn(t, "testdata/calico"), wantedIn(t, "testdata/meshtraps/east"), wantedIn(t, "testdata/meshtraps/west"), wantedIn(t, "testdata/servicetraps"), wantedIn(t, "testdata/broadtraps"))
+	want := slices.Concat(wantedIn(t, "testdata/traps"), wantedIn(t, "testdata/unread"), wantedIn(t, "testdata/calico"), wantedIn(t, "testdata/meshtraps/east"), wantedIn(t, "testdata/meshtraps/west"), wantedIn(t, "testdata/servicetraps"), wantedIn(t, "testdata/broadtraps"), wantedIn(t, "testdata/namespacetraps"))
 	var got, codes []string
-	for _, f := range slices.Concat(lintJSON(t, exitNo, "testdata/traps"), lintJSON(t, exitNo, "testdata/unread"), lintJSON(t, exitOK, "testdata/calico"), lintJSON(t, exitNo, "testdata/meshtraps/east"), lintJSON(t, exitOK, "testdata/servicetraps"), lintJSON(t, exitNo, "testdata/broadtraps")) {
+	for _, f := range slices.Concat(lintJSON(t, exitNo, "testdata/traps"), lintJSON(t, exitNo, "testdata/unread"), lintJSON(t, exitOK, "testdata/calico"), lintJSON(t, exitNo, "testdata/meshtraps/east"), lintJSON(t, exitOK, "testdata/servicetraps"), lintJSON(t, exitNo, "testdata/broadtraps"), lintJSON(t, exitNo, "testdata/namespacetraps")) {
 		got = append(got, fmt.Sprintf("%s:%d: %s", f.File, f.Line, f.Code))
 		codes = append(codes, f.Code)
 		require.NotEmpty(t, f.Reason)
