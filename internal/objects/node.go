@@ -51,6 +51,11 @@ func Node(d k8s.Document, n *corev1.Node, o Options) (*workload.Node, *source.Pr
 		Silent:   IsSilent(n),
 	}
 
+	// The address of such a Node is that of a pod, which must keep its labels. Nobody routes its prefixes.
+	if ServerlessKind(n.Labels) != "" && !row.Local {
+		return row, nil, nil
+	}
+
 	var external []netip.Addr
 	for i, a := range n.Status.Addresses {
 		if a.Type != corev1.NodeInternalIP && a.Type != corev1.NodeExternalIP {
@@ -104,6 +109,17 @@ func podCIDRs(d k8s.Document, spec corev1.NodeSpec) (out []netip.Prefix, err err
 		out = append(out, p)
 	}
 	return out, nil
+}
+
+// ServerlessKind names the kind of a Node that is no machine and so runs no agent, by its labels. It is empty for others.
+func ServerlessKind(labels map[string]string) string {
+	switch {
+	case labels["eks.amazonaws.com/compute-type"] == "fargate":
+		return "Fargate"
+	case labels["type"] == "virtual-kubelet":
+		return "virtual"
+	}
+	return ""
 }
 
 func isDraining(n *corev1.Node) bool {

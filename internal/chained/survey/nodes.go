@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	kubeversion "k8s.io/apimachinery/pkg/util/version"
 
+	converted "github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/spell"
 	"github.com/weirnet/weir/pkg/version"
 )
@@ -78,15 +79,10 @@ func (c *cluster) k3sArgs() (all arguments) {
 
 // kindWithoutAgent names the kind of a node that cannot run an agent; empty: it can.
 func kindWithoutAgent(n corev1.Node) string {
-	switch {
-	case cmp.Or(n.Labels[corev1.LabelOSStable], n.Status.NodeInfo.OperatingSystem) == "windows":
+	if cmp.Or(n.Labels[corev1.LabelOSStable], n.Status.NodeInfo.OperatingSystem) == "windows" {
 		return "Windows"
-	case n.Labels[eksComputeType] == "fargate":
-		return "Fargate"
-	case n.Labels["type"] == "virtual-kubelet":
-		return "virtual"
 	}
-	return ""
+	return converted.ServerlessKind(n.Labels)
 }
 
 func (c *cluster) checkNodes() {

@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	peerpb "github.com/weirnet/weir/api/hubble/peer"
+	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/flow"
 	"github.com/weirnet/weir/pkg/hubble/transport"
 	"github.com/weirnet/weir/pkg/workload"
@@ -62,7 +63,7 @@ func (s *Server) peers(nodes []*workload.Node) map[string]*peerpb.ChangeNotifica
 	self := s.Flows.Status().Origin
 	out := map[string]*peerpb.ChangeNotification{self.String(): {Name: self.String(), Address: "unix://" + s.Socket}}
 	for _, n := range nodes {
-		if n.APIServer {
+		if n.APIServer || objects.ServerlessKind(n.Labels) != "" {
 			continue
 		}
 		p := &peerpb.ChangeNotification{Name: (&flow.Origin{Cluster: self.Cluster, Node: n.Name}).String()}
