@@ -56,6 +56,7 @@ const (
 	codeOutsidePool = "pod-outside-pool" // cli/unmanaged reads it
 	codeParsers     = "parser-conflict"
 	codePolicyMap   = "policy-map"
+	codePoolFull    = "pool-exhausted"
 	codePortNames   = "port-names"
 	codeOldProxy    = "proxy-outdated"
 	codeUnmanaged   = "pod-unmanaged"
@@ -77,6 +78,7 @@ type Conditions struct {
 
 	KubeletPods  iter.Seq[*workload.Pod] // the Pod objects of this node; nil without a kubelet
 	Pools        []netip.Prefix          // of this node
+	Exhausted    func() []netip.Prefix   // the pools without a free address
 	AuditIsMeant bool                    // an audited endpoint gets no warning
 
 	// SharedServices returns the Services whose clients other nodes may forward, and HostPolicy the
@@ -151,6 +153,9 @@ func (c *Conditions) look(walk bool) {
 	}
 	w.Replace(codeNotReady, notReady(rows, c.waiting, time.Now())...)
 	w.Replace(codeOutsidePool, outsidePools(rows, c.Pools)...)
+	if c.Exhausted != nil {
+		w.Replace(codePoolFull, exhaustedPools(c.Exhausted(), rows, c.KubeletPods)...)
+	}
 	if c.KubeletPods != nil {
 		var warnings []health.Warning
 		warnings, c.unmanaged = unmanaged(c.KubeletPods, rows, c.unmanaged, time.Now())

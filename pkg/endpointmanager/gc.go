@@ -49,12 +49,19 @@ func (m *Manager) continueDeletions(ctx context.Context) (deleted int) {
 // Sweep marks the endpoints whose link is gone, deletes those that the last sweep had
 // already marked, and continues deletions that failed. It returns how many endpoints it
 // deleted.
-func (m *Manager) Sweep(ctx context.Context) (deleted int) {
+func (m *Manager) Sweep(ctx context.Context) (deleted int) { return m.sweep(ctx, m.mark) }
+
+// Reclaim is Sweep for a pool without a free address: it does not wait for a second look at a missing link.
+func (m *Manager) Reclaim(ctx context.Context) (deleted int) {
+	return m.sweep(ctx, func(uint16) bool { return true })
+}
+
+func (m *Manager) sweep(ctx context.Context, isDue func(id uint16) bool) (deleted int) {
 	deleted = m.continueDeletions(ctx)
 
 	const reason = "its interface is gone"
 	for _, e := range m.List() {
-		if !e.Row().State.Alive() || !m.missing(e) || !m.mark(e.ID) {
+		if !e.Row().State.Alive() || !m.missing(e) || !isDue(e.ID) {
 			continue
 		}
 		m.log.Info("Sweeping an endpoint", endpoint.LogEndpointID, e.ID, "reason", reason)

@@ -28,6 +28,8 @@ type PodLeases struct {
 	// addresses of this node. Both are set before anybody asks for a lease.
 	User func(netip.Addr) uint16
 	Own  func() []netip.Addr
+	// Reclaim deletes the endpoints whose link is gone, and returns their number. It may be nil.
+	Reclaim func(context.Context) int
 	// Tenants says that the authors of Pod objects are not trusted with any address.
 	Tenants bool
 
@@ -81,6 +83,9 @@ func (l *PodLeases) Allocate(ctx context.Context, r Request) (Lease, error) {
 		}
 	}
 	lease, err := l.IPAM.Allocate(ctx, r)
+	if errors.Is(err, ErrExhausted) && l.Reclaim != nil && l.Reclaim(ctx) > 0 {
+		lease, err = l.IPAM.Allocate(ctx, r)
+	}
 	return lease, mendable(err)
 }
 
@@ -126,7 +131,7 @@ func (l *PodLeases) mayChoose(r Request, pod *workload.Pod, addrs []netip.Addr) 
 func mendable(err error) error {
 	switch {
 	case errors.Is(err, ErrExhausted):
-		return v1.NewError(v1.CodeExhausted, err, "delete pods and their Pod objects, or give the node a larger pool")
+		return v1.NewError(v1.CodeExhausted, err, "delete pods and their Pod objects, or give the node a larger pool; weir status names sandboxes that were left behind")
 	case errors.Is(err, ErrInUse), errors.Is(err, ErrConflict):
 		return v1.NewError(v1.CodeConflict, err, "delete the pod of the owner first; GET /v1/ipam shows the leases")
 	case errors.Is(err, ErrNotInPool), errors.Is(err, ErrUnknownPool), errors.Is(err, ErrRequest):

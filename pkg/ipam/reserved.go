@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/pkg/ipam/pool"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -96,4 +97,25 @@ func (m *IPAM) steer(p *plan, r Request) error {
 		}
 	}
 	return nil
+}
+
+// Exhausted returns the prefixes from which a new pod would get no address.
+func (m *IPAM) Exhausted() (prefixes []netip.Prefix) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
+	_, avoid := m.reserved(Request{})
+	avoid = slices.AppendSeq(avoid, maps.Keys(m.others()))
+	for _, name := range slices.Sorted(maps.Keys(m.pools)) {
+		for _, addrs := range []*pool.Pool{m.pools[name].v4, m.pools[name].v6} {
+			if addrs == nil {
+				continue
+			}
+			addrs.Avoid(avoid)
+			if addrs.IsExhausted() {
+				prefixes = append(prefixes, addrs.Prefix())
+			}
+		}
+	}
+	return prefixes
 }

@@ -42,6 +42,7 @@ func tellManager(m *endpointmanager.Manager, source *filesource.Source, repo *re
 		func(addr netip.Addr, _, prefix identity.NumericIdentity) { m.AddressChanged(addr, prefix) },
 		func() { _ = maps.Config.BumpRevisions() }, // it fails only when the agent stops
 	)
+	leases.Reclaim = m.Reclaim
 	leases.User = func(addr netip.Addr) uint16 {
 		if e := m.ByAddr(addr); e != nil {
 			return e.ID

@@ -111,6 +111,17 @@ func (p *Pool) Gateway() netip.Addr { return p.gateway }
 // size beyond 64 bits is 2^64-1 less the gateway.
 func (p *Pool) Size() (used, size uint64) { return uint64(len(p.used)), p.size }
 
+// IsExhausted reports whether Take would fail.
+func (p *Pool) IsExhausted() bool {
+	busy := uint64(len(p.used))
+	for a := range p.avoid {
+		if _, used := p.used[a]; !used {
+			busy++
+		}
+	}
+	return busy >= p.size
+}
+
 // Next returns the address at which the search for a free address continues; SetNext
 // restores it after a restart. An address outside the pool is ignored.
 func (p *Pool) Next() netip.Addr { return p.next }
