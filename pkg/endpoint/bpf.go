@@ -87,6 +87,7 @@ func (w *MapWriter) WritePolicy(state policy.MapState, lines []policymap.Line, v
 	switch {
 	case errors.Is(err, policymap.ErrFull):
 		slot, acquired = 0, w.row.Slot != 0
+		state = nil
 		w.Degraded = fmt.Sprintf("the policy map is full; everything is denied: %v", err)
 	case err != nil:
 		return nil, err

@@ -317,8 +317,12 @@ func (x Explainer) find(s Side) (target.End, error) {
 	}
 	addr := cmp.Or(s.Addr, row.Addrs()[0])
 	prefix := x.Addresses.PrefixIdentity(addr)
+	peer := explain.Peer{Name: name, Identity: row.Identity, PrefixIdentity: prefix, Policy: answer.Policy, Audit: row.SettingsInForce().Audit, Addr: addr}
+	if row.Degraded != "" {
+		peer.IsTruncated, peer.InKernel = true, row.RealizedPolicy
+	}
 	return target.End{
-		Peer:     explain.Peer{Name: name, Identity: row.Identity, PrefixIdentity: prefix, Policy: answer.Policy, Audit: row.SettingsInForce().Audit, Addr: addr},
+		Peer:     peer,
 		Endpoint: row.ID, Labels: row.Labels,
 		Ports: orNone(row.NamedPorts),
 	}, nil

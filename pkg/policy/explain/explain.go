@@ -22,6 +22,9 @@ type Peer struct {
 	Reason string
 	// Predicted names the other node that enforces the Policy, of which this node has only a copy.
 	Predicted string
+	// IsTruncated says that the Policy does not fit the end's map, which has only the lines InKernel.
+	IsTruncated bool
+	InKernel    policy.MapState
 	// Audit means that connections which the end's policy denies are let through.
 	Audit bool
 	// Addr is the end's address; not valid: not known. Only changes need it.
@@ -157,6 +160,12 @@ func judge(x *policy.Index, dir types.Direction, q Question) *Judgement {
 	}
 	matches := subject.Policy.Matching(x, dir, peer.Identity, peer.PrefixIdentity, q.Proto, q.Port)
 	j := &Judgement{Direction: dir, Verdict: matches[0].Entry.Verdict, Rule: matches[0], Isolating: subject.Policy.Direction(dir).Isolating}
+	if subject.IsTruncated && j.Verdict == types.Allow {
+		if subject.InKernel.Decide(dir, peer.Identity, peer.PrefixIdentity, q.Proto, q.Port).Verdict != types.Allow {
+			return deniedByFullMap(j)
+		}
+	}
+
 	d := subject.Policy.Direction(dir)
 	if rules := d.Proxied(matches); rules != nil {
 		server, _ := x.Labels(q.To.Identity)
@@ -172,6 +181,16 @@ func judge(x *policy.Index, dir types.Direction, q Question) *Judgement {
 			j.Losers = append(j.Losers, Loser{m, lost(j.Rule.Entry, j.Rule.Ref, m)})
 		}
 	}
+	return j
+}
+
+// deniedByFullMap takes the verdict of a policy that allows a connection by a line which the kernel lacks.
+func deniedByFullMap(j *Judgement) *Judgement {
+	if j.Rule.Ref.Kind == types.KindPolicy {
+		j.Losers = []Loser{{j.Rule, "because its line has no room in the map"}}
+	}
+	j.Verdict = types.Deny
+	j.Rule = policy.Match{Entry: types.Entry{Verdict: types.Deny}, Ref: types.RuleRef{Kind: types.KindClosed, Section: types.SectionFullMap}}
 	return j
 }
 

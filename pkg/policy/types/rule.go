@@ -111,7 +111,7 @@ const (
 	// KindEndpointAlways is like KindModeAlways, but from the endpoint's own mode.
 	KindEndpointAlways
 	// KindClosed denies because the kernel has no room or no number for the other
-	// end's prefix; no policy is asked.
+	// end's prefix; no policy is asked. With SectionFullMap, the room lacks in the pod's policy map.
 	KindClosed
 	// KindUnknownPod denies because the other end is a pod on another node whose labels are
 	// not known, and the verdict may depend on them.
@@ -298,6 +298,9 @@ func (r RuleRef) String() string {
 	case KindHostBuiltIn:
 		return "the built-in host rule " + strconv.Quote(r.Name)
 	case KindClosed:
+		if r.Section == SectionFullMap {
+			return "the pod's full policy map, which lacks the line that allows this; see: weir status"
+		}
 		return "the closed prefix of the other end, which has no room in the ipcache map or no identity number; see: weir status"
 	}
 	return fmt.Sprintf("rule kind %d", r.Kind)
@@ -443,3 +446,6 @@ func (p *Policy) NeedsPrefixes() bool {
 			r.Direction == Egress && slices.ContainsFunc(r.Ports, func(p Port) bool { return p.Name != "" })
 	})
 }
+
+// SectionFullMap is the Section of a KindClosed that stands for a full policy map.
+const SectionFullMap = "policy-map"
