@@ -104,6 +104,7 @@ func read(paths []string, o filesource.Options, mode policytypes.Mode, wanted fu
 		}
 	}
 	var errs []error
+	isElsewhere := false // than the first of several paths
 	for _, p := range source.Errors(problems) {
 		// A wrong file of tests is a failed test, unless policies are lost with it.
 		isTest, _ := filepath.Match("*_test.y*ml", filepath.Base(p.File))
@@ -119,6 +120,7 @@ func read(paths []string, o filesource.Options, mode policytypes.Mode, wanted fu
 			f.Gaps = append(f.Gaps, p)
 		} else {
 			errs = append(errs, errors.New(p.String()))
+			isElsewhere = isElsewhere || !strings.HasPrefix(filepath.Clean(p.File), filepath.Clean(f.Path))
 		}
 	}
 	slices.SortStableFunc(f.Broken, func(a, b Broken) int { return strings.Compare(a.Path, b.Path) })
@@ -126,6 +128,8 @@ func read(paths []string, o filesource.Options, mode policytypes.Mode, wanted fu
 		name := f.Path
 		if name == "." {
 			name = "the current folder (no folder was given)"
+		} else if isElsewhere {
+			name = "the given files"
 		}
 		return nil, fmt.Errorf("correct these problems in %s first:\n%w", name, err)
 	}
