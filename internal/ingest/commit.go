@@ -311,6 +311,21 @@ func (p *Pipeline) queue(delta map[string]versions) {
 	}
 }
 
+// publishAtOnce gives the repository all changed policies in one revision, and reports whether that has worked.
+func (p *Pipeline) publishAtOnce() bool {
+	repository, takesBatches := p.cfg.Repository.(batchRepository)
+	if !takesBatches || len(p.unpublished) == 0 {
+		return false
+	}
+
+	changes := make(map[string][]*policytypes.Policy, len(p.unpublished))
+	for id, v := range p.unpublished {
+		changes[id] = v.now
+	}
+	_, err := repository.ReplaceAll(changes)
+	return err == nil // otherwise the single calls tell which object fails
+}
+
 // publish puts stored changes in force: policies first, so that a pod never appears before the
 // policy of the same change.
 func (p *Pipeline) publish(workloads []File, lost []Lost) error {
@@ -319,12 +334,14 @@ func (p *Pipeline) publish(workloads []File, lost []Lost) error {
 	var errs []error
 	var trail []trailEntry
 	failed := map[string]versions{}
+	isPublished := p.publishAtOnce()
 	for _, deletions := range []bool{false, true} {
 		for id, v := range p.unpublished {
 			var err error
 			switch {
 			case (len(v.now) == 0) != deletions:
 				continue
+			case isPublished:
 			case deletions:
 				_, err = p.cfg.Repository.DeleteByResource(id)
 			default:

@@ -29,6 +29,11 @@ type Repository interface {
 	Revision() uint64
 }
 
+// batchRepository is a Repository that takes many objects at once, without a copy of all policies for each.
+type batchRepository interface {
+	ReplaceAll(changes map[string][]*policytypes.Policy) (revision uint64, err error)
+}
+
 // Config of a Pipeline. Only Identities and Kinds may be nil.
 type Config struct {
 	Options    objects.Options

@@ -2,6 +2,7 @@ package expiry
 
 import (
 	"fmt"
+	"maps"
 	"sync"
 	"time"
 
@@ -49,6 +50,25 @@ func (r *Repository) ReplaceByResource(resource string, policies []*types.Policy
 		r.schedule(resource, policies)
 	}
 	return revision, err
+}
+
+// ReplaceAll replaces the policies of several objects. Those without a deadline change in one revision.
+func (r *Repository) ReplaceAll(changes map[string][]*types.Policy) (revision uint64, err error) {
+	r.mu.Lock()
+	opening := r.resource
+	r.mu.Unlock()
+
+	lasting := maps.Clone(changes)
+	for resource, policies := range changes {
+		if resource != opening && (len(policies) == 0 || policies[0].Expires.IsZero()) {
+			continue
+		}
+		delete(lasting, resource)
+		if _, err := r.ReplaceByResource(resource, policies); err != nil {
+			return 0, err
+		}
+	}
+	return r.Repository.ReplaceAll(lasting)
 }
 
 // DeleteByResource removes the policies of one object.

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"sort"
 	"sync"
 	"sync/atomic"
 
@@ -175,24 +174,45 @@ func (r *Repository) Index() *policy.Index { return r.current.Load().index }
 // ReplaceByResource replaces the policies of one object. It returns once all affected
 // endpoints know of the change; it does not wait until the change is in the kernel.
 func (r *Repository) ReplaceByResource(resource string, ps []*types.Policy) (revision uint64, err error) {
-	if resource == "" {
+	return r.ReplaceAll(map[string][]*types.Policy{resource: ps})
+}
+
+// ReplaceAll is ReplaceByResource for several objects, which change in one revision.
+func (r *Repository) ReplaceAll(changes map[string][]*types.Policy) (revision uint64, err error) {
+	if _, isUnnamed := changes[""]; isUnnamed {
 		return 0, fmt.Errorf("replace policies: the resource has no name")
 	}
-	if f, names := r.beforeNames.Load(), types.NameSelectors(ps); f != nil && names != nil {
+	resources := slices.Sorted(maps.Keys(changes))
+	var added []*types.Policy
+	for _, resource := range resources {
+		added = append(added, changes[resource]...)
+	}
+	if f, names := r.beforeNames.Load(), types.NameSelectors(added); f != nil && names != nil {
 		(*f)(names)
 	}
+
 	r.changing.Lock()
 	defer r.changing.Unlock()
-	old, changed, revision := r.replace(resource, ps)
-	if !changed {
+	former, revision := r.replace(changes)
+
+	var gone []*types.Policy
+	for _, resource := range resources {
+		old, now := former[resource], changes[resource]
+		if len(old)+len(now) == 0 {
+			continue
+		}
+		gone = append(gone, old...)
+		for _, f := range r.objects {
+			f(old, now, revision)
+		}
+		r.log.Debug("Policies replaced", "resource", resource, "policies", len(now), "revision", revision)
+	}
+
+	concerned := slices.Concat(gone, added)
+	if len(concerned) == 0 {
 		return revision, nil
 	}
-	for _, f := range r.objects {
-		f(old, ps, revision)
-	}
-	r.log.Debug("Policies replaced", "resource", resource, "policies", len(ps), "revision", revision)
-	r.countPrefixes(old, ps)
-	concerned := append(slices.Clone(old), ps...)
+	r.countPrefixes(gone, added)
 	r.tell(func(a labels.LabelArray) bool {
 		return slices.ContainsFunc(concerned, func(p *types.Policy) bool { return p.Subject.Matches(a) })
 	}, revision)
@@ -204,34 +224,61 @@ func (r *Repository) DeleteByResource(resource string) (revision uint64, err err
 	return r.ReplaceByResource(resource, nil)
 }
 
-// replace makes the next state, unless nothing changes.
-func (r *Repository) replace(key string, ps []*types.Policy) (old []*types.Policy, changed bool, revision uint64) {
+// keyed is a policy with the resource with which it was replaced.
+type keyed struct {
+	*types.Policy
+	key string
+}
+
+func (a keyed) compare(b keyed) int {
+	return cmp.Or(a.Resource.Compare(b.Resource), cmp.Compare(a.key, b.key))
+}
+
+// replace makes the next state, unless nothing changes. It returns the former policies of the changed objects.
+func (r *Repository) replace(changes map[string][]*types.Policy) (former map[string][]*types.Policy, revision uint64) {
+	var added []keyed
+	var concerned []*types.Policy
+	for key, ps := range changes {
+		for _, p := range ps {
+			added = append(added, keyed{p, key})
+		}
+		concerned = append(concerned, ps...)
+	}
+	slices.SortStableFunc(added, keyed.compare) // the policies of one object keep their order
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	n := *r.current.Load()
-	before, keys := n.list, n.keys
-	n.list, n.keys = make([]*types.Policy, 0, len(before)+len(ps)), make([]string, 0, len(before)+len(ps))
-	for i, p := range before {
-		if keys[i] == key {
-			old = append(old, p)
+	before := r.current.Load()
+	n := *before
+	size := len(before.list) + len(added)
+	n.list, n.keys = make([]*types.Policy, 0, size), make([]string, 0, size)
+	put := func(p keyed) { n.list, n.keys = append(n.list, p.Policy), append(n.keys, p.key) }
+
+	former = map[string][]*types.Policy{}
+	for i, p := range before.list {
+		kept := keyed{p, before.keys[i]}
+		if _, isReplaced := changes[kept.key]; isReplaced {
+			former[kept.key] = append(former[kept.key], p)
+			concerned = append(concerned, p)
 			continue
 		}
-		n.list, n.keys = append(n.list, p), append(n.keys, keys[i])
+		for ; len(added) > 0 && added[0].compare(kept) < 0; added = added[1:] {
+			put(added[0])
+		}
+		put(kept)
 	}
-	if len(old) == 0 && len(ps) == 0 {
-		return nil, false, n.revision
+	for _, p := range added {
+		put(p)
 	}
-	for _, p := range ps { // insert after equal ones, so that policies of one object keep their order
-		at := sort.Search(len(n.list), func(i int) bool {
-			return cmp.Or(n.list[i].Resource.Compare(p.Resource), cmp.Compare(n.keys[i], key)) > 0
-		})
-		n.list, n.keys = slices.Insert(n.list, at, p), slices.Insert(n.keys, at, key)
+	if len(concerned) == 0 {
+		return nil, n.revision
 	}
+
 	n.revision++
 	n.policies++
-	r.needs.keep(append(slices.Clone(old), ps...), n.policies-1, n.policies)
+	r.needs.keep(concerned, n.policies-1, n.policies)
 	r.current.Store(&n)
-	return old, true, n.revision
+	return former, n.revision
 }
 
 // announcement is a change of identities that may not be in the policy maps of all
