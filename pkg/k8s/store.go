@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -34,6 +35,8 @@ type Store struct {
 
 	// What identifies the store behind the server. Only Run uses it.
 	crds, version string
+
+	listing atomic.Bool // see store.Status
 
 	reporting sync.Mutex // keeps the reports in order; taken before mu
 	mu        sync.Mutex // guards what follows
@@ -61,7 +64,7 @@ func NewStore(c *Client, node string) *Store {
 func (s *Store) Status() store.Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	status := store.Status{Name: "the API server", Damaged: len(s.damaged)}
+	status := store.Status{Name: "the API server", Damaged: len(s.damaged), Listing: s.listing.Load()}
 	if s.problem.err != nil {
 		status.Problem, status.Since = s.problem.err, s.problem.since
 	}
@@ -88,6 +91,8 @@ func (s *Store) session(ctx context.Context, m store.Mirror) error {
 	if err != nil {
 		return err
 	}
+	s.listing.Store(true)
+	defer s.listing.Store(false)
 	lists, slicesAt, err := own.Slices.list(ctx)
 	if err != nil {
 		return err
@@ -104,6 +109,7 @@ func (s *Store) session(ctx context.Context, m store.Mirror) error {
 	}
 	doubtTo := time.Now().Add(doubtFor) // the mirror's grace begins with Replace, which may take seconds
 	m.Replace(all.Identities, all.Endpoints)
+	s.listing.Store(false)
 
 	report := func(version string, take func(*store.Change) (lost bool)) {
 		s.reporting.Lock()

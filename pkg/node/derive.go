@@ -120,6 +120,9 @@ func (n *Node) Preview(f *labels.Filter, visit func(addrs []netip.Addr, from, to
 	}
 	n.telling.Lock()
 	defer n.telling.Unlock()
+	if f == n.cfg.Filter && !n.mixed { // Refilter would change nothing
+		return
+	}
 	txn := n.cfg.Tables.DB.ReadTxn()
 	for pod := range n.cfg.Tables.Pods.All(txn) {
 		told := n.told[podResource+pod.Key()]

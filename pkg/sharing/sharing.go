@@ -24,6 +24,7 @@ const (
 	callTimeout = 10 * time.Second // of one call to the store
 	retryAfter  = 500 * time.Millisecond
 	firstList   = 3 * time.Second  // longest wait of the start for the store
+	longestList = time.Minute      // the same, while its list is arriving
 	publishWait = 4 * time.Second  // longest wait of a new pod; a store that is back is read again within 3 s
 	slowAfter   = 30 * time.Second // numbers that differ for longer cause a warning
 )
@@ -132,13 +133,22 @@ func (s *Sharing) Run(ctx context.Context) {
 	}
 }
 
-// AwaitList waits a short time for the content of the store. The agent starts without it too.
+// AwaitList waits a short time for the content of the store, and longer while that is arriving.
+// The agent starts without it too, but must then give all pods provisional numbers, and change them later.
 func (s *Sharing) AwaitList(ctx context.Context) {
-	select {
-	case <-s.listed:
-	case <-ctx.Done():
-	case <-time.After(firstList):
-		s.cfg.Logger.Warn("The shared store does not answer yet; the pods of other nodes keep their former identities", "error", s.cfg.Store.Status().Problem)
+	for waited := firstList; ; waited += firstList {
+		select {
+		case <-s.listed:
+			return
+		case <-ctx.Done():
+			return
+		case <-time.After(firstList):
+		}
+
+		if status := s.cfg.Store.Status(); !status.Listing || waited >= longestList {
+			s.cfg.Logger.Warn("The shared store does not answer yet; the pods of other nodes keep their former identities", "error", status.Problem)
+			return
+		}
 	}
 }
 

@@ -121,6 +121,7 @@ type Status struct {
 	Since   time.Time // of the problem
 	Damaged int       // objects that cannot be read and are left out
 	Mended  int       // times that a comparison found changes that had not been reported
+	Listing bool      // it answers, and its whole content is still arriving
 }
 
 // ErrFull says that the store has no free number.
