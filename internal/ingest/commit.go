@@ -208,11 +208,13 @@ func (p *Pipeline) attempt(t transaction) error {
 		return err
 	}
 
-	release := p.cfg.Repository.HoldPrefixes(changed)
+	release, err := p.holdPrefixes(changed)
 	if p.release != nil {
 		p.release()
 	}
-	err := p.store(t, keys, shared, sharedBefore)
+	if err == nil {
+		err = p.store(t, keys, shared, sharedBefore)
+	}
 	if err != nil && p.unstored == nil {
 		p.cfg.Logger.Error("Changes of the sources cannot be stored, so they do not come into force", "error", err)
 	}
@@ -252,6 +254,20 @@ func (p *Pipeline) attempt(t transaction) error {
 	}
 	return err
 }
+
+func (p *Pipeline) holdPrefixes(changed []*policytypes.Policy) (release func(), err error) {
+	if repository, mayShare := p.cfg.Repository.(sharingRepository); mayShare {
+		release, err = repository.Hold(changed)
+		if err != nil {
+			err = &PrefixError{err}
+		}
+		return release, err
+	}
+	return p.cfg.Repository.HoldPrefixes(changed), nil
+}
+
+// PrefixError says that a change is not stored yet, because it waits for the ipcache.
+type PrefixError struct{ error }
 
 // store writes a change to the disk. If only objects of the API server change, the rest of the index is not written.
 func (p *Pipeline) store(t transaction, keys []string, sharedWorkloads, sharedBefore map[string]string) error {

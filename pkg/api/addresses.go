@@ -52,6 +52,6 @@ func (a Addresses) LookupIP(addr netip.Addr) (IPEntry, bool) {
 func (a Addresses) entry(e ipcache.Entry) IPEntry {
 	return IPEntry{
 		Prefix: e.Prefix, Identity: e.Identity, PrefixIdentity: e.PrefixIdentity,
-		Labels: a.Identities.LabelsOf(e.Identity), Source: e.Source.String(),
+		Labels: a.Identities.LabelsOf(e.Identity).Unshared(e.Prefix), Source: e.Source.String(),
 	}
 }

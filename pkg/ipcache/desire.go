@@ -141,7 +141,7 @@ func (c *IPCache) desire(p netip.Prefix) want {
 		w.pod = labels.NewLabelArray(labels.CIDRLabel(p))
 	}
 	if !owned {
-		w.labels = labels.NewLabelArray(labels.CIDRLabel(p), labels.WorldLabel(p.Addr()))
+		w.labels = c.outsideLabels(p)
 		return w
 	}
 	w.number, w.labels, w.source, w.resource = o.metadata.Identity, o.metadata.Labels, o.source, o.resource

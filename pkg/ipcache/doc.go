@@ -24,6 +24,8 @@
 // where p is its longest match among the prefixes of blocks that also match pods. Metadata
 // names the exceptions, which are for an outside API server and for forwarded clients.
 //
+// The prefixes of a long list may share an identity, which has the label of their leader and cidr:shared.
+//
 // Of several owners of a prefix the strongest source wins, then the one that
 // was not removed before, then the latest. Only an owner removes its metadata.
 //
@@ -52,7 +54,7 @@
 // Start reads the kernel's entries. Until Prune, entries that no source has requested yet
 // stay unchanged, the policy knows their prefix identities, and closed prefixes stay closed.
 // Numbers are the same as before (identity/cache), so nothing is written that is already
-// there. Call Start only after the policies have been read and their prefixes have been set.
+// there. An entry whose leader has changed keeps its number until Thaw or Prune. Call Start only after the policies have been read and their prefixes have been set.
 //
 // # Try it
 //

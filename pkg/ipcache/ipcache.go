@@ -85,6 +85,10 @@ type IPCache struct {
 	leftover map[netip.Prefix]struct{} // kernel entries from before the start that no source has requested
 	sealed   map[netip.Prefix]struct{} // those of them that were closed
 
+	leaders  map[netip.Prefix]netip.Prefix // of the prefixes of P that share an identity
+	frozen   map[netip.Prefix]struct{}     // restored entries that keep their former identity until Thaw
+	lastMove uint64                        // the last request that changed a leader
+
 	realized trie[*realized] // results of the worker
 	room     int             // places in the kernel's map
 	wanted   int             // prefixes that need a place, without everythings
@@ -218,6 +222,11 @@ func (c *IPCache) Renew(prefixes []netip.Prefix) {
 func (c *IPCache) ChangePolicyPrefixes(put map[netip.Prefix]bool, gone []netip.Prefix) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.changePrefixes(put, gone)
+}
+
+// changePrefixes needs c.mu.
+func (c *IPCache) changePrefixes(put map[netip.Prefix]bool, gone []netip.Prefix) {
 	for _, p := range gone {
 		p = labels.CanonicalPrefix(p)
 		if pods, ok := c.prefixes.get(p); ok {

@@ -95,24 +95,38 @@ func (c *IPCache) restore(entries map[netip.Prefix]ipcachemap.Entry) error {
 // holdFormer takes references on the prefix identities in the kernel that the policies may no
 // longer name. Their entries stay for a while, and a policy that did not know their numbers
 // would miss these addresses in its rules for wider prefixes.
+//
+// It also holds and freezes the outside entries that would get another leader, because the restored maps
+// know only the former number. That is still right: the agent starts with the policies that it has stored.
 func (c *IPCache) holdFormer(ctx context.Context, entries map[netip.Prefix]ipcachemap.Entry) error {
-	var holders []*realized
-	var numbers []identity.NumericIdentity
-	c.mu.Lock()
-	for p, e := range entries {
-		where := identity.NumericIdentity(e.PrefixIdentity)
-		if _, named := c.prefixes.get(p); where.IsLocal() && (!named || e.Identity != e.PrefixIdentity) {
-			r, _ := c.realized.get(p)
-			holders, numbers = append(holders, r), append(numbers, where)
+	former := map[uint32]labels.LabelArray{}
+	for _, e := range entries {
+		if where := identity.NumericIdentity(e.PrefixIdentity); where.IsLocal() && former[e.PrefixIdentity] == nil {
+			former[e.PrefixIdentity] = c.cfg.Identities.Held(where)
 		}
+	}
+
+	var holders []*realized
+	var sets []labels.LabelArray
+	c.mu.Lock()
+	c.frozen = map[netip.Prefix]struct{}{}
+	for p, e := range entries {
+		set := former[e.PrefixIdentity]
+		_, named := c.prefixes.get(p)
+		isOutside := e.Identity == e.PrefixIdentity
+		_, willShare := c.leaders[p]
+		switch {
+		case len(set) == 0:
+			continue
+		case isOutside && (willShare || set.IsSharedPrefix()) && !set.Equal(c.outsideLabels(p)):
+			c.frozen[p] = struct{}{}
+		case isOutside && named:
+			continue
+		}
+		r, _ := c.realized.get(p)
+		holders, sets = append(holders, r), append(sets, set)
 	}
 	c.mu.Unlock()
-	var sets []labels.LabelArray
-	for i, n := range numbers {
-		if set := c.cfg.Identities.Held(n); len(set) > 0 {
-			holders[len(sets)], sets = holders[i], append(sets, set)
-		}
-	}
 	if len(sets) == 0 {
 		return nil
 	}
@@ -142,6 +156,7 @@ func (c *IPCache) Stop() {
 func (c *IPCache) Prune() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.thaw()
 	for p := range c.leftover {
 		c.mark(p)
 	}
@@ -246,6 +261,9 @@ func (c *IPCache) collect() ([]task, uint64) {
 		}
 		if _, restored := c.leftover[p]; restored && (!t.want.exists || t.old != nil && t.want.renumbers(t.old)) {
 			continue // not requested yet, or the endpoints must be built first: Prune decides
+		}
+		if _, isFrozen := c.frozen[p]; isFrozen && !t.want.own {
+			continue
 		}
 		delete(c.leftover, p)
 		tasks = append(tasks, t)

@@ -2,6 +2,7 @@ package labels
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 )
 
@@ -27,6 +28,26 @@ func CIDRLabel(p netip.Prefix) Label {
 		addr += "0"
 	}
 	return Label{Source: SourceCIDR, Key: addr + "/" + bits}
+}
+
+// sharedLabel marks an identity that stands for several prefixes.
+var sharedLabel = Label{Source: SourceCIDR, Key: "shared"}
+
+// SharedPrefixLabels returns the labels of the outside prefixes that share the identity of a leader.
+// They differ from those of the leader alone.
+func SharedPrefixLabels(leader netip.Prefix) LabelArray {
+	return NewLabelArray(CIDRLabel(leader), sharedLabel, WorldLabel(leader.Addr()))
+}
+
+// IsSharedPrefix reports whether the set is a result of SharedPrefixLabels.
+func (a LabelArray) IsSharedPrefix() bool { return slices.Contains(a, sharedLabel) }
+
+// Unshared returns the labels that a prefix would have alone, if the set is that of a shared identity.
+func (a LabelArray) Unshared(own netip.Prefix) LabelArray {
+	if !own.IsValid() || !a.IsSharedPrefix() {
+		return a
+	}
+	return NewLabelArray(CIDRLabel(own), WorldLabel(own.Addr()))
 }
 
 // CanonicalPrefix masks the prefix and turns an IPv4-mapped IPv6 prefix of 96

@@ -57,7 +57,7 @@ func (x *Index) applyIdentities(e Events) (gone, came map[identity.NumericIdenti
 			}
 			gone[id] = old
 		}
-		k := &known{labels: a, world: a.HasWorld()}
+		k := &known{labels: a, world: a.HasWorld(), shared: a.IsSharedPrefix()}
 		k.prefix, _ = a.Prefix()
 		all.Insert(idKey(id), k)
 		came[id] = k

@@ -35,6 +35,9 @@
 // An egress rule that allows all backends of a Service gets a copy for each address that stands for that
 // Service (standins.go). The copies exist only in a SelectorPolicy, and have the key of their rule.
 //
+// Outside prefixes that exactly the same rules select may share one identity (leaders.go), and a rule with many blocks
+// is matched through one sorted list (lists.go). So a long list costs each subject a few lines.
+//
 // The emergency switch takes the place of a default deny (allowall.go).
 //
 // An unknown pod and a forwarded outside client each stand for many possible peers. They pass only

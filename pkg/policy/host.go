@@ -56,7 +56,7 @@ func (d *DirectionPolicy) addBuiltIn(dir types.Direction, node Subject) {
 		tunnel = append(tunnel, udpPorts(node.EgressPort)...)
 	}
 	if len(tunnel) > 0 {
-		allow(types.BuiltInTunnel, slices.Concat(nodes, blockPeers(node.Peers.Nodes, false)), tunnel)
+		allow(types.BuiltInTunnel, slices.Concat(nodes, peerBlocks(node.Peers.Nodes, false)), tunnel)
 	}
 
 	if probing := node.Peers.probing(dir); len(probing) > 0 {
@@ -73,15 +73,24 @@ type PeerRanges struct{ Nodes, Pods []netip.Prefix }
 
 func (r PeerRanges) probing(dir types.Direction) []types.Peer {
 	if dir == types.Ingress {
-		return blockPeers(slices.Concat(r.Nodes, r.Pods), false)
+		return peerBlocks(slices.Concat(r.Nodes, r.Pods), false)
 	}
-	return blockPeers(r.Pods, true)
+	return peerBlocks(r.Pods, true)
 }
 
 // Policy returns a policy that names the same prefixes as the built-in rules, and selects all nodes.
 func (r PeerRanges) Policy() *types.Policy {
 	rule := types.Rule{Peers: slices.Concat(r.probing(types.Ingress), r.probing(types.Egress))}
 	return &types.Policy{Nodes: true, Subject: *reservedPeers(labels.NameHost)[0].Labels, Rules: []types.Rule{rule}}
+}
+
+// peerBlocks is blockPeers for the ranges of a mesh, which come into force without waiting for the ipcache.
+func peerBlocks(prefixes []netip.Prefix, pods bool) []types.Peer {
+	peers := blockPeers(prefixes, pods)
+	for _, p := range peers {
+		p.CIDR.Unshared = true
+	}
+	return peers
 }
 
 func blockPeers(prefixes []netip.Prefix, pods bool) (out []types.Peer) {

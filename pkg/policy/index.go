@@ -69,6 +69,7 @@ type known struct {
 	labels labels.LabelArray
 	prefix netip.Prefix // of its cidr label; not valid without one
 	world  bool         // carries a world label: an outside address
+	shared bool         // stands for more prefixes than its own
 }
 
 // selection is the matches of one selector.
@@ -124,12 +125,20 @@ func (x *Index) found(p types.Peer) (ids []identity.NumericIdentity) {
 func (k *known) matches(p types.Peer) bool {
 	if p.Labels != nil {
 		whereOnly := k.prefix.IsValid() && !k.world
-		return !whereOnly && p.Labels.Matches(k.labels)
+		return !whereOnly && p.Labels.Matches(k.who())
 	}
-	if p.CIDR == nil || !k.prefix.IsValid() || !(k.world || p.CIDR.MatchesInside()) {
+	if p.CIDR == nil || !k.prefix.IsValid() || !(k.world || p.CIDR.MatchesInside()) || (k.shared && p.CIDR.Unshared) {
 		return false
 	}
 	return blockContains(p.CIDR, k.prefix)
+}
+
+// who returns the labels that selectors see. Those of a prefix depend on the policies of the day.
+func (k *known) who() labels.LabelArray {
+	if !k.prefix.IsValid() {
+		return k.labels
+	}
+	return slices.DeleteFunc(slices.Clone(k.labels), func(l labels.Label) bool { return l.Source == labels.SourceCIDR })
 }
 
 // blockContains reports whether a prefix is in the block and in no except. A prefix
@@ -175,6 +184,9 @@ func PeerKey(p types.Peer) string {
 		key := "c" + labels.CanonicalPrefix(p.CIDR.Prefix).String()
 		if p.CIDR.Pods {
 			key = "p" + key[1:]
+		}
+		if p.CIDR.Unshared {
+			key += "="
 		}
 		for _, e := range slices.Compact(excepts) {
 			key += "!" + e

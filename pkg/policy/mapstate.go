@@ -90,7 +90,7 @@ func (b *builder) makes(id identity.NumericIdentity) bool { return b.only == nil
 
 func (b *builder) estimate(r *ResolvedRule) int {
 	ids := 0
-	for _, p := range r.Peers {
+	for _, p := range r.singlePeers() {
 		m, _ := b.index.Matches(p)
 		ids += len(m)
 	}
@@ -210,10 +210,21 @@ func (b *builder) eachSelected(r *ResolvedRule, emit func(identity.NumericIdenti
 	for _, id := range r.planes {
 		emit(id)
 	}
-	for _, peer := range r.Peers {
+	for _, peer := range r.singlePeers() {
 		ids, _ := b.index.Matches(peer)
 		for _, id := range ids {
 			emit(id)
+		}
+	}
+	if r.list == nil {
+		return
+	}
+	for _, family := range everyPrefix {
+		ids, _ := b.index.Matches(family)
+		for _, id := range ids {
+			if r.list.selects(b.index.get(id)) {
+				emit(id)
+			}
 		}
 	}
 }
@@ -227,7 +238,7 @@ func (b *builder) putUnder(id identity.NumericIdentity, v view, p portKey, e typ
 
 // anybody reports whether the rule's peers include the wildcard.
 func (r *ResolvedRule) anybody() bool {
-	return r.Peers == nil || slices.ContainsFunc(r.Peers, IsWildcard)
+	return r.Peers == nil || slices.ContainsFunc(r.singlePeers(), IsWildcard)
 }
 
 func (k portKey) key(id identity.NumericIdentity, v view) types.Key {

@@ -117,5 +117,8 @@ func (r *ResolvedRule) selects(x *Index, id identity.NumericIdentity) bool {
 		return true
 	}
 	k := x.get(id)
-	return k != nil && slices.ContainsFunc(r.Peers, func(p types.Peer) bool { return !IsWildcard(p) && k.matches(p) })
+	if k != nil && r.list != nil && r.list.selects(k) {
+		return true
+	}
+	return k != nil && slices.ContainsFunc(r.singlePeers(), func(p types.Peer) bool { return !IsWildcard(p) && k.matches(p) })
 }

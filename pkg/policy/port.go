@@ -59,3 +59,14 @@ func portKeys(p types.Port) []portKey {
 	}
 	return out
 }
+
+// PortLines returns how many lines the ports of a rule take for each peer.
+func PortLines(ports []types.Port) (lines int) {
+	if ports == nil {
+		return 1
+	}
+	for _, p := range ports {
+		lines += len(portKeys(p))
+	}
+	return lines
+}

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"crypto/sha256"
 	"net/netip"
 
 	"github.com/weirnet/weir/pkg/identity"
@@ -29,6 +30,10 @@ func Prefixes(policies []*types.Policy, x *Index) map[netip.Prefix]bool {
 type Names struct {
 	prefixes map[netip.Prefix]uses
 	ports    map[string]*namedDestination
+	lists    map[[sha256.Size]byte]countedList // by their key
+	long     map[*types.Peer]countedList       // by the first peer of their rule
+
+	listsChanged bool
 }
 
 // uses counts how often a prefix is used, and how often by blocks that match pods.
@@ -46,6 +51,7 @@ type namedDestination struct {
 func (n *Names) Count(p *types.Policy, by int) (touched []netip.Prefix, apart bool) {
 	if n.prefixes == nil {
 		n.prefixes, n.ports = map[netip.Prefix]uses{}, map[string]*namedDestination{}
+		n.lists, n.long = map[[sha256.Size]byte]countedList{}, map[*types.Peer]countedList{}
 	}
 	block := func(p netip.Prefix, pods bool) {
 		if p = labels.CanonicalPrefix(p); p.IsValid() && n.prefix(p, pods, by) {
@@ -54,6 +60,7 @@ func (n *Names) Count(p *types.Policy, by int) (touched []netip.Prefix, apart bo
 	}
 	for i := range p.Rules {
 		r := &p.Rules[i]
+		n.countList(r, by)
 		for _, peer := range r.Peers {
 			if peer.CIDR == nil {
 				continue

@@ -44,6 +44,7 @@ type ResolvedRule struct {
 	named      []types.NamedPort          // at egress: the numbers depend on the destination
 	unresolved []types.NamedPort          // at ingress: names that the subject does not have
 	planes     []identity.NumericIdentity // of the unidentified peers that it selects
+	list       *list                      // of its blocks, if they are many; see WithLists
 	original   *types.Rule                // of a rule for a stand-in: the one that it extends
 }
 
@@ -281,7 +282,7 @@ func (r *ResolvedRule) validate() error {
 	if r.L7 != nil && (r.Verdict != types.Allow || r.Tier.Ordered() || r.Direction == types.Ingress && r.L7.Parser == types.ParserDNS) {
 		return fmt.Errorf("rule %s: only an allow of tier %s can have HTTP or TLS rules, and DNS rules only at egress", r.Ref, types.TierNormal)
 	}
-	for i, p := range r.Peers {
+	for i, p := range r.singlePeers() {
 		set := 0
 		for _, is := range []bool{p.Labels != nil, p.CIDR != nil, p.Entity != ""} {
 			if is {
@@ -336,11 +337,15 @@ func (sp *SelectorPolicy) UnresolvedPorts(x *Index) []UnresolvedPort {
 // Peers returns the peers of all rules, without wildcards. The bool says whether the rule
 // has named ports of the destination.
 func (sp *SelectorPolicy) Peers() iter.Seq2[types.Peer, bool] {
+	return sp.peersBy(func(r *ResolvedRule) []types.Peer { return r.Peers })
+}
+
+func (sp *SelectorPolicy) peersBy(of func(*ResolvedRule) []types.Peer) iter.Seq2[types.Peer, bool] {
 	return func(yield func(peer types.Peer, named bool) bool) {
 		for _, d := range []*DirectionPolicy{&sp.Ingress, &sp.Egress} {
 			for i := range d.Rules {
 				r := &d.Rules[i]
-				for _, p := range r.Peers {
+				for _, p := range of(r) {
 					if !IsWildcard(p) && !yield(p, len(r.named) > 0) {
 						return
 					}

@@ -33,7 +33,7 @@ func (d *DirectionPolicy) addStandIns(s Subject, numberOf func(types.RuleRef) ty
 		r.original = &d.Rules[e.rule].Rule
 		r.Ref.Service = e.frontend.Service
 		r.ID = numberOf(r.Ref)
-		r.Peers = []types.Peer{e.frontend.Peer()}
+		r.Peers, r.list = []types.Peer{e.frontend.Peer()}, nil
 		r.Ports = []types.Port{{Proto: e.frontend.Proto, Port: e.frontend.Addr.Port()}}
 		r.ports, r.named = portKeys(r.Ports[0]), nil
 		rules = append(rules, r)

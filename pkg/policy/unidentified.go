@@ -131,7 +131,7 @@ func (u unidentified) coverage(r *ResolvedRule) (c coverage) {
 	if r.anybody() {
 		return coversAll
 	}
-	for _, p := range r.Peers {
+	for _, p := range r.samplePeers() {
 		c = max(c, u.cover(p))
 	}
 	return c
@@ -139,7 +139,7 @@ func (u unidentified) coverage(r *ResolvedRule) (c coverage) {
 
 // mayMatch reports whether the rule may select a member in any plane.
 func (u unidentified) mayMatch(r *ResolvedRule) bool {
-	return u.coverage(r) != coversNone || slices.ContainsFunc(r.Peers, func(p types.Peer) bool {
+	return u.coverage(r) != coversNone || slices.ContainsFunc(r.samplePeers(), func(p types.Peer) bool {
 		if u.isPod {
 			return p.CIDR != nil && p.CIDR.Pods
 		}

@@ -22,6 +22,8 @@ type cluster struct {
 	mode     types.Mode
 	index    *policy.Index
 	prefixes map[netip.Prefix]bool
+	leaders  map[netip.Prefix]netip.Prefix
+	lists    policy.Lists
 	numbers  map[string]identity.NumericIdentity // by label set
 	rules    []types.RuleRef                     // by number - 1
 }
@@ -40,9 +42,12 @@ func newCluster(w *oracle.World, policies []*types.Policy, mode types.Mode) *clu
 	}
 	c.index, _ = policy.NewIndex(ids).Apply(policy.Events{Pods: pods})
 	c.prefixes = policy.Prefixes(policies, c.index)
+	if names := namesOf(policies); len(policies)%2 == 1 { // so every property holds with sharing and without
+		c.leaders, c.lists = names.Leaders(1), names.Lists()
+	}
 	added := identity.IdentityMap{}
 	for p, blocks := range c.prefixes {
-		outside := labels.NewLabelArray(labels.CIDRLabel(p), labels.WorldLabel(p.Addr()))
+		outside := outsideLabels(p, c.leaders)
 		added[c.number(outside)] = outside
 		if blocks {
 			where := labels.NewLabelArray(labels.CIDRLabel(p))
@@ -91,7 +96,7 @@ func (c *cluster) locate(a netip.Addr) (id, where identity.NumericIdentity) {
 	case own == nil && !best.IsValid():
 		return c.number(labels.NewLabelArray(labels.WorldLabel(a))), 0
 	case own == nil:
-		id = c.number(labels.NewLabelArray(labels.CIDRLabel(best), labels.WorldLabel(a)))
+		id = c.number(outsideLabels(best, c.leaders))
 		return id, id
 	case best.IsValid():
 		where = c.number(labels.NewLabelArray(labels.CIDRLabel(best)))
@@ -111,7 +116,7 @@ func (c *cluster) numberOf(r types.RuleRef) types.RuleID {
 
 func (c *cluster) resolve(p oracle.Pod) *policy.SelectorPolicy {
 	s := policy.Subject{Identity: c.number(p.Labels), Labels: p.Labels, NamedPorts: p.NamedPorts}
-	return policy.Resolve(s, c.policies, c.mode, c.numberOf)
+	return policy.Resolve(s, c.policies, c.mode, c.numberOf).WithLists(c.lists)
 }
 
 // addrs returns every address of the world, and two of nobody.

@@ -333,7 +333,7 @@ func (x Explainer) address(a netip.Addr) target.End {
 	entry := x.Addresses.Lookup(a)
 	return target.End{
 		Peer:   explain.Peer{Name: a.String(), Identity: entry.Identity, PrefixIdentity: entry.PrefixIdentity, Addr: a},
-		Labels: x.labelsOf(entry.Identity),
+		Labels: x.labelsOf(entry.Identity).Unshared(entry.Prefix),
 	}
 }
 

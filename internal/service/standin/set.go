@@ -28,7 +28,7 @@ type Backend struct {
 // Peer selects the address of the frontend, whether a node has it or not.
 func (f *Frontend) Peer() policytypes.Peer {
 	addr := f.Addr.Addr()
-	return policytypes.Peer{CIDR: &policytypes.CIDRPeer{Prefix: netip.PrefixFrom(addr, addr.BitLen()), Pods: true}}
+	return policytypes.Peer{CIDR: &policytypes.CIDRPeer{Prefix: netip.PrefixFrom(addr, addr.BitLen()), Pods: true, Unshared: true}}
 }
 
 // Set holds the frontends of a node. A nil Set is empty.

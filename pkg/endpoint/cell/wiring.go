@@ -1,7 +1,9 @@
 package cell
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"net/netip"
 
@@ -33,7 +35,7 @@ func tellManager(m *endpointmanager.Manager, source *filesource.Source, repo *re
 	source.Observe(m)
 	repo.Observe(m)
 	repo.Follow(repository.Progress{Enforced: m.WaitForPolicyRevision, Placed: func(ctx context.Context) error {
-		if err := ips.WaitSynced(ctx); err != nil {
+		if err := awaitAddresses(ctx, ips); err != nil {
 			return err
 		}
 		return m.WaitForPrefixes(ctx, ips.PrefixIdentity)
@@ -49,6 +51,18 @@ func tellManager(m *endpointmanager.Manager, source *filesource.Source, repo *re
 		}
 		return 0
 	}
+}
+
+// awaitAddresses returns when the kernel has the entries for the announced prefixes.
+func awaitAddresses(ctx context.Context, ips *ipcache.IPCache) error {
+	ips.Thaw()
+	shares := ips.Shares() // before the wait, after which a refused entry no longer counts as moving
+
+	err := ips.WaitSynced(ctx)
+	if err := cmp.Or(err, ips.Refused()); shares && err != nil {
+		return fmt.Errorf("%w: %w", repository.ErrShared, err)
+	}
+	return err
 }
 
 type hearers struct {

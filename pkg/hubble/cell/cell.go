@@ -80,6 +80,7 @@ func (c Config) newParser(ids *cache.Cache, repo *repository.Repository, rows *t
 	p := parser.New(ids, repo, cluster{rows, addresses, balancer})
 	p.UDPIdle = c.UDPIdle
 	p.StandIns = repo.StandIns
+	p.PrefixAt = func(a netip.Addr) netip.Prefix { return addresses.Lookup(a).Prefix }
 	if e.Mode.On() {
 		p.Encryption = e.Between
 	}

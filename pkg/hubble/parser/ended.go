@@ -88,6 +88,7 @@ func (p *Parser) endedPeer(a netip.AddrPort, endpoint uint16, opened time.Time) 
 	if out.End == nil {
 		out.End = &flow.End{Endpoint: endpoint}
 	}
+	p.nameOwnPrefix(&out)
 	return out
 }
 

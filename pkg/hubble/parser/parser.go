@@ -51,6 +51,8 @@ type Parser struct {
 	Gateway func(pod, destination netip.Addr) *egress.Path
 	// StandIns returns the addresses that stand for Services. It may be nil too.
 	StandIns func() *standin.Set
+	// PrefixAt returns the longest prefix of the policies that has an address. It may be nil too.
+	PrefixAt func(netip.Addr) netip.Prefix
 	// UDPIdle is the setting udp-idle-timeout; 0: its default.
 	UDPIdle time.Duration
 
@@ -115,6 +117,8 @@ func (p *Parser) Flow(e monitor.Event) (f flow.Flow) {
 		return f
 	}
 	f.Source.End, f.Destination.End = p.ends.both(&e)
+	p.nameOwnPrefix(&f.Source)
+	p.nameOwnPrefix(&f.Destination)
 	if from := &f.Source; from.Endpoint == 0 && peerkind.IsPod(from.Identity) {
 		from.End = p.remotes.named(from.End, from.Addr, e.Time)
 	} else if from.Identity == identity.ReservedWorldIPv4 || from.Identity == identity.ReservedWorldIPv6 {
@@ -134,6 +138,15 @@ func (p *Parser) Flow(e monitor.Event) (f flow.Flow) {
 	f.Ref, f.Match = r.Ref, r.match
 	p.notePath(&f)
 	return f
+}
+
+// nameOwnPrefix gives a peer with a shared identity the label of its own prefix, instead of the leader's.
+func (p *Parser) nameOwnPrefix(peer *flow.Peer) {
+	if p.PrefixAt != nil && peer.Identity.IsLocal() && peer.Labels.IsSharedPrefix() {
+		own := *peer.End
+		own.Labels = own.Labels.Unshared(p.PrefixAt(peer.Addr))
+		peer.End = &own
+	}
 }
 
 // notePath adds encryption and egress gateway. It leaves out other drops than those of policy, whose addresses may be forged.

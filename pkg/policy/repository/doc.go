@@ -22,7 +22,8 @@
 //     revisions in order. An observer must return before it makes a change itself.
 //     Resolve never waits.
 //   - The prefixes of a policy are in the kernel before it, and stay until no endpoint
-//     enforces it any more (HoldPrefixes).
+//     enforces it any more (HoldPrefixes). Leaders are chosen for the old and the new policies together, so
+//     each shared identity is right for both.
 //   - An identity may be removed (UpdateIdentities) only after the last subject that has
 //     it.
 //   - A rule number is never used for another rule, also not by a later process:

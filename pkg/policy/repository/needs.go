@@ -42,7 +42,7 @@ func (n needs) register(s policy.Subject, policies uint64, sp *policy.SelectorPo
 	}
 	now := &need{labelKey: s.Labels.Key(), identity: s.Identity, labels: s.Labels, policies: policies, keys: map[string]bool{},
 		names: map[types.NamedPort]bool{}, rules: ruleIDs(sp), policy: sp, answers: map[string]*answer{subjectKey(s): {policy: sp}}}
-	for p, named := range sp.Peers() {
+	for p, named := range sp.FollowedPeers() {
 		now.peers = append(now.peers, p)
 		now.keys[policy.PeerKey(p)] = now.keys[policy.PeerKey(p)] || named
 	}

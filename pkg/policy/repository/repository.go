@@ -65,13 +65,17 @@ type Repository struct {
 	names     policy.Names          // of the policies; guarded by changing, like the rest of this block
 	apart     map[netip.Prefix]bool // addresses of pods among the announced prefixes
 	told      map[netip.Prefix]bool
-	observer  func(put map[netip.Prefix]bool, gone []netip.Prefix)
+	observer  SharingObserver
+	shareFrom int                           // see policy.Names.Leaders
+	leaders   map[netip.Prefix]netip.Prefix // of names
+	isLate    bool                          // the last hold has failed
 	updater   updater
 	node      func(affected func(labels.LabelArray) bool)
 	objects   []func(old, now []*types.Policy, revision uint64)
 	unsettled []*announcement
 	moves     map[netip.Addr]Move
 
+	lists       atomic.Pointer[policy.Lists] // of names
 	beforeNames atomic.Pointer[func([]types.NameMatch)]
 
 	current atomic.Pointer[state]
@@ -105,6 +109,7 @@ func New(cfg Config) (*Repository, error) {
 		cfg.Logger.Warn("The former L7 sets are lost; their requests may be refused until the endpoints are built again", "error", damage)
 	}
 	r := &Repository{log: cfg.Logger, mode: cfg.Mode, unknownPods: cfg.UnknownPods, cluster: cfg.Cluster, forwarded: cfg.Forwarded, peerPods: cfg.UnknownPeerPods, rules: rules, sets: sets, needs: needs{}}
+	r.lists.Store(&policy.Lists{})
 	r.current.Store(&state{revision: 1, index: policy.NewIndex(identity.ReservedIdentities())})
 	return r, nil
 }
@@ -149,10 +154,22 @@ func (r *Repository) ObservePrefixes(f func(map[netip.Prefix]bool)) {
 // ObservePrefixChanges is like ObservePrefixes, for an observer that remembers the
 // prefixes: it gets all of them now, and later only the changes.
 func (r *Repository) ObservePrefixChanges(f func(put map[netip.Prefix]bool, gone []netip.Prefix)) {
+	r.ObserveSharing(0, func(put map[netip.Prefix]bool, gone []netip.Prefix, _ map[netip.Prefix]netip.Prefix) bool {
+		f(put, gone)
+		return false
+	})
+}
+
+// SharingObserver gets the changes of the prefixes, and the result of policy.Names.Leaders. It reports whether a leader has changed.
+type SharingObserver func(put map[netip.Prefix]bool, gone []netip.Prefix, leaders map[netip.Prefix]netip.Prefix) (haveMoved bool)
+
+// ObserveSharing is ObservePrefixChanges for an observer that lets prefixes share identities, once there are so many; 0: never.
+func (r *Repository) ObserveSharing(from int, f SharingObserver) {
 	r.changing.Lock()
 	defer r.changing.Unlock()
 	r.observer, r.told, r.apart = f, nil, nil
-	r.tellPrefixes(slices.Collect(maps.Keys(r.names.Prefixes())), true)
+	r.shareFrom, r.leaders = from, r.names.Leaders(from)
+	r.tellPrefixes(slices.Collect(maps.Keys(r.names.Prefixes())), true, false)
 }
 
 // BeforeNames sets a function that gets the DNS names among the peers of a policy before
@@ -391,7 +408,7 @@ func (r *Repository) moving(pods map[netip.Addr]policy.Pod) map[netip.Addr]polic
 func (r *Repository) change(e policy.Events) (wait func(context.Context)) {
 	affected, prefixes, revision := r.apply(e)
 	if prefixes {
-		r.tellPrefixes(nil, true)
+		r.tellPrefixes(nil, true, false)
 	}
 	if affected == nil {
 		return nil
@@ -431,8 +448,8 @@ func (r *Repository) tell(affected func(labels.LabelArray) bool, revision uint64
 
 // tellPrefixes tells the observer of changes among the touched prefixes. If apart is
 // true, it also looks for changes among the pod addresses that need a prefix identity of
-// their own. It reports whether a prefix is new or has a new use.
-func (r *Repository) tellPrefixes(touched []netip.Prefix, apart bool) bool {
+// their own. regrouped says that the leaders may have changed. It reports whether a prefix is new, or has a new use or leader.
+func (r *Repository) tellPrefixes(touched []netip.Prefix, apart, regrouped bool) bool {
 	if r.observer == nil {
 		return false
 	}
@@ -460,8 +477,9 @@ func (r *Repository) tellPrefixes(touched []netip.Prefix, apart bool) bool {
 			delete(r.told, p)
 		}
 	}
-	if len(put)+len(gone) > 0 || first {
-		r.observer(put, gone)
+	haveMoved := false
+	if len(put)+len(gone) > 0 || first || regrouped {
+		haveMoved = r.observer(put, gone, r.leaders)
 	}
-	return len(put) > 0
+	return len(put) > 0 || haveMoved
 }

@@ -56,7 +56,7 @@ func (r *Repository) Preview(subject policy.Subject, policies []*types.Policy) *
 }
 
 func (r *Repository) selectRules(subject policy.Subject, policies []*types.Policy, number func(types.RuleRef) types.RuleID) *policy.SelectorPolicy {
-	sp := policy.Resolve(subject, policies, r.mode, number)
+	sp := policy.Resolve(subject, policies, r.mode, number).WithLists(*r.lists.Load())
 	if r.unknownPods {
 		sp = sp.DenyUnknownPods(number)
 	}

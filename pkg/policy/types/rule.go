@@ -335,6 +335,9 @@ type CIDRPeer struct {
 	// Pods says that the block also matches addresses of pods and nodes, as a
 	// Kubernetes ipBlock does and a CiliumNetworkPolicy CIDR does not.
 	Pods bool
+	// Unshared marks the block of a rule that the agent adds without waiting for the ipcache. The prefixes inside it
+	// share no identity, and it matches no shared one, which could stand for addresses outside it.
+	Unshared bool `json:",omitempty"`
 }
 
 // MatchesInside reports whether the block also matches addresses inside the cluster. A single

@@ -1,0 +1,3 @@
+package policy
+
+func init() { longList = 1 } // generated rules are short
