@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/weirnet/weir/internal/budget"
 	"github.com/weirnet/weir/internal/chained"
 	copycell "github.com/weirnet/weir/internal/history/copies/writer/cell"
 	denialscell "github.com/weirnet/weir/internal/history/opendenials/cell"
@@ -74,6 +75,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 			Leased: []netip.Prefix{c.pool.v4, c.pool.v6},
 			Pool:   c.kubernetes.pool(), Announce: c.kubernetes.pool() != "" || c.store.kind == "crd" || c.keysInKubernetes(), Chained: c.chained, Mode: mode,
 			Mesh: c.canJoinMesh(), HostPolicy: c.host.Mode.On(),
+			Limits: budget.Limits{Lines: int(c.PolicyEntries), Prefixes: int(c.IPCacheEntries), ShareFrom: int(c.shareFrom)}, ClusterPods: c.cluster.PodCIDRs,
 		}.Module(),
 		c.node(boot).Module(),
 		c.sharing().Module(),

@@ -79,6 +79,7 @@ type Config struct {
 	IPCacheEntries,
 	BackendEntries,
 	EventBytes uint32
+	shareFrom           uint32
 	FlowExport          string
 	FlowMetricsAddr     string
 	FlowMetricsContext  []string
@@ -176,6 +177,7 @@ func (c *Config) flags() *pflag.FlagSet {
 	fs.Uint32Var(&c.CTEntries, "conntrack-entries", 0, "connections per address family; 0: by the node's CPUs and memory, and the agent's memory limit; may be changed at any restart")
 	fs.DurationVar(&c.udpIdle, "udp-idle-timeout", ctmap.DefaultUDPIdle, "how long an answered flow other than TCP may be idle before the node forgets it; 1m to 24h")
 	fs.Uint32Var(&c.PolicyEntries, "policy-entries", 1<<18, "entries of one policy map; may be changed at any restart")
+	fs.Uint32Var(&c.shareFrom, "share-prefixes-from", 2048, "once all policies have so many CIDRs, those that the same rules select share an identity; 0: never")
 	fs.DurationVar(&c.PolicyCheck, "policy-check", 10*time.Second, "how often programs, maps, pins and the links of pods are checked and repaired; a map waits one more interval for each 5,000 entries, five at most")
 	fs.DurationVar(&c.NodeCheck, "node-check", 3*time.Second, "how often the agent's changes to the node (settings, addresses, routes, CNI configuration) are checked and restored; addresses and routes only if the kernel announced a change, and at every 20th check")
 	fs.BoolVar(&c.AllowPoolOverlap, "allow-pool-overlap", false, "start even if a pool contains the network of the default gateway's link; addresses of the node, its router and known nodes are not leased")

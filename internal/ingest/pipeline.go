@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/weirnet/weir/internal/budget"
 	"github.com/weirnet/weir/internal/ingest/kinds"
 	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/filesource/lastgood"
@@ -34,6 +36,11 @@ type batchRepository interface {
 	ReplaceAll(changes map[string][]*policytypes.Policy) (revision uint64, err error)
 }
 
+// sharingRepository is a Repository whose prefixes may share identities. A change must then wait for them.
+type sharingRepository interface {
+	Hold(ps []*policytypes.Policy) (release func(), err error)
+}
+
 // Config of a Pipeline. Only Identities and Kinds may be nil.
 type Config struct {
 	Options    objects.Options
@@ -42,6 +49,9 @@ type Config struct {
 	Repository Repository
 	Logger     *slog.Logger
 	Now        func() time.Time
+
+	Limits      budget.Limits
+	PodPrefixes []netip.Prefix // beside those of the Nodes
 
 	Boot       string               // of the node
 	Folders    []string             // the other sources
@@ -103,7 +113,7 @@ func Open(cfg Config, stored *Batch) *Pipeline {
 		workloads:  newWorkloads(cfg.Tables, cfg.Options),
 		changed:    make(chan struct{}, 1),
 		inbox:      inbox{texts: map[string]map[string]string{}, changes: map[string]*string{}, versions: map[string]string{}},
-		policies:   newPolicies(cfg.Options),
+		policies:   newPolicies(cfg),
 		folders:    *stored,
 		references: rows{},
 		keys:       keyState{ids: cfg.Identities},

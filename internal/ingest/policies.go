@@ -3,9 +3,11 @@ package ingest
 import (
 	"cmp"
 	"maps"
+	"net/netip"
 	"reflect"
 	"slices"
 
+	"github.com/weirnet/weir/internal/budget"
 	"github.com/weirnet/weir/internal/ingest/kinds"
 	"github.com/weirnet/weir/internal/mesh/clustername"
 	"github.com/weirnet/weir/internal/objects"
@@ -30,12 +32,18 @@ type policies struct {
 	translated map[string]*objects.Policy  // by resource id
 	users      map[k8s.Use]map[string]bool // the ids of the policies that depend on an object
 	keys       map[string]int              // how many policies name each filtered label key
+
+	limits      budget.Limits
+	podPrefixes []netip.Prefix // beside those of the Nodes
+	closed      budget.Objects // the closed forms of the policies that do not fit
 }
 
-func newPolicies(o objects.Options) *policies {
+func newPolicies(cfg Config) *policies {
 	return &policies{
-		registry: newRegistry(),
-		options:  o,
+		registry:    newRegistry(),
+		options:     cfg.Options,
+		limits:      cfg.Limits,
+		podPrefixes: cfg.PodPrefixes,
 		references: k8s.References{
 			Groups:   map[string]*workload.CIDRGroup{},
 			Services: map[string]*workload.Service{},
@@ -55,8 +63,10 @@ type versions struct{ old, now []*policytypes.Policy }
 // stage makes a change, and returns the policies that differ by id. undo takes it back.
 func (ps *policies) stage(next definitions, references rows) (delta map[string]versions, undo func()) {
 	dirty := map[string]bool{}
+	affectsBudget := false
 	setReference := func(id string, row any) any {
 		old := ps.swapReference(id, row)
+		affectsBudget = affectsBudget || movesPodPrefixes(old, row)
 		if kind, key := splitID(id); !sameForPolicies(old, row) {
 			maps.Copy(dirty, ps.users[k8s.Use{Kind: kind, Name: key}])
 			maps.Copy(dirty, ps.users[k8s.Use{Kind: kind}])
@@ -77,10 +87,22 @@ func (ps *policies) stage(next definitions, references rows) (delta map[string]v
 		}
 	})
 
-	delta = map[string]versions{}
+	before := map[string][]*policytypes.Policy{}
 	for id := range dirty {
+		inForce := ps.inForce(id)
 		if v := ps.translate(id); !reflect.DeepEqual(v.old, v.now) {
-			delta[id] = v
+			before[id] = inForce
+			affectsBudget = affectsBudget || slices.ContainsFunc(slices.Concat(v.old, v.now), budget.Matters)
+		}
+	}
+	if affectsBudget {
+		ps.closeExcess(before)
+	}
+
+	delta = map[string]versions{}
+	for id, old := range before {
+		if now := ps.inForce(id); !reflect.DeepEqual(old, now) {
+			delta[id] = versions{old, now}
 		}
 	}
 	return delta, func() { ps.stage(former, formerReferences) }

@@ -38,16 +38,18 @@ func (l Lost) String() string { return ingest.Lost(l).String() }
 // openPipeline gives the pipeline the stored versions of the folders. unknown is as in ingest.Config.
 func (s *Source) openPipeline(unknown time.Time) {
 	cfg := ingest.Config{
-		Options:    s.cfg.conversion(),
-		Store:      s.store,
-		Tables:     s.cfg.Tables,
-		Repository: s.cfg.Policies,
-		Logger:     s.cfg.Logger,
-		Now:        func() time.Time { return s.now() },
-		Boot:       s.cfg.Boot,
-		Folders:    s.cfg.Dirs,
-		Identities: s.ids,
-		Unknown:    unknown,
+		Options:     s.cfg.conversion(),
+		Store:       s.store,
+		Tables:      s.cfg.Tables,
+		Repository:  s.cfg.Policies,
+		Logger:      s.cfg.Logger,
+		Now:         func() time.Time { return s.now() },
+		Limits:      s.cfg.Limits,
+		PodPrefixes: s.cfg.PodPrefixes,
+		Boot:        s.cfg.Boot,
+		Folders:     s.cfg.Dirs,
+		Identities:  s.ids,
+		Unknown:     unknown,
 		BuildAgain: func(selected func(labels.LabelArray) bool) {
 			if s.pods != nil {
 				s.pods.BuildAgain(selected)

@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/weirnet/weir/internal/budget"
 	"github.com/weirnet/weir/internal/ingest"
 	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/filesource/lastgood"
@@ -43,6 +45,9 @@ type Config struct {
 	Warnings *health.Registry // nil: no warnings
 	Logger   *slog.Logger
 	Changed  func(Change) // called for every file whose objects in force changed; may be nil
+
+	Limits      budget.Limits
+	PodPrefixes []netip.Prefix // beside those of the Nodes
 }
 
 // Endpoints are the pods of this node; pkg/endpointmanager has them.

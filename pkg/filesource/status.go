@@ -1,6 +1,7 @@
 package filesource
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -99,6 +100,7 @@ const (
 	codeKind      = "source-kind"      // objects of an unknown kind are skipped
 	codeUnkept    = "source-unkept"    // changes cannot be stored
 	codeKeys      = "identity-labels"  // a change waits for identities
+	codeBudget    = "policy-too-large" // policies are closed, because they do not fit
 )
 
 // tell makes the warnings from the results of the last scan.
@@ -155,12 +157,16 @@ func (s *Source) tell() {
 	}
 	if err := pipeline.Unstored(); err != nil {
 		unkept = []health.Warning{{Breaks: health.BreaksEnforcement, Text: "changes of the sources cannot be stored on disk, so they are not in force: " + err.Error(), Next: "free space in or repair the directory " + s.cfg.DataDir}}
+		if _, waits := errors.AsType[*ingest.PrefixError](err); waits {
+			unkept[0].Text = "changes of the sources are not in force yet: " + err.Error()
+			unkept[0].Next = "the agent tries again; if this stays, see its warnings about the ipcache and about endpoints"
+		}
 	}
 	before := s.cfg.Warnings.List()
 	for _, c := range []struct {
 		code string
 		ws   []health.Warning
-	}{{codeHeld, held}, {codeBelow, below}, {codeRecipe, recipes}, {codeLost, lost}, {codeDuplicate, twice}, {codeNames, names}, {codeAddress, foreign}, {codeNotTaken, refused}, {codeKind, kinds}, {codeUnkept, unkept}, {codeKeys, pipeline.KeyWarnings()}} {
+	}{{codeHeld, held}, {codeBelow, below}, {codeRecipe, recipes}, {codeLost, lost}, {codeDuplicate, twice}, {codeNames, names}, {codeAddress, foreign}, {codeNotTaken, refused}, {codeKind, kinds}, {codeUnkept, unkept}, {codeKeys, pipeline.KeyWarnings()}, {codeBudget, pipeline.BudgetWarnings()}} {
 		s.cfg.Warnings.Replace(c.code, c.ws...)
 		s.log(c.code, before, c.ws)
 	}

@@ -4,10 +4,12 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
+	"slices"
 
 	"github.com/cilium/hive/cell"
 	"github.com/cilium/statedb"
 
+	"github.com/weirnet/weir/internal/budget"
 	"github.com/weirnet/weir/internal/chained"
 	"github.com/weirnet/weir/internal/learning/expiry"
 	"github.com/weirnet/weir/internal/mesh/peers"
@@ -36,6 +38,9 @@ type Config struct {
 	Mesh              bool           // the cluster can have peers
 	HostPolicy        bool           // the node has built-in rules, which must admit them
 
+	Limits      budget.Limits
+	ClusterPods []netip.Prefix // the prefixes of all pods, beside those of the Nodes
+
 	// These decide which policies the WeirNode reports as enforced.
 	Chained chained.Settings
 	Mode    policytypes.Mode
@@ -49,7 +54,7 @@ func (c Config) Module() startup.Module {
 		Steps: []startup.Step{
 			startup.Await(stepMirror, awaitMirror, startup.API),
 			startup.Await(stepPeers, awaitPeers, stepMirror),
-			startup.Do(startup.Sources, scan, stepPeers),
+			startup.Do(startup.Sources, c.scan, stepPeers),
 			startup.Loop("checking the pod prefixes of the Node", c.guardPrefixes, startup.Sources),
 			startup.Loop("watching the folders", func(ctx context.Context, s *filesource.Source) error { return s.Run(ctx) }, startup.Requests),
 		},
@@ -71,6 +76,7 @@ func (c Config) newSource(rows *tables.Tables, repo *repository.Repository, mirr
 	cfg := filesource.Config{
 		Options: c.Options, Dirs: c.Dirs, DataDir: c.DataDir, StateDir: c.StateDir, Boot: c.Boot,
 		Tables: rows, Policies: &expiry.Repository{Repository: repo, Warnings: warnings}, Warnings: warnings, Logger: log, Changed: tellTrail(log),
+		Limits: c.Limits, PodPrefixes: slices.Concat(c.Leased, c.ClusterPods),
 	}
 	if mirror != nil {
 		cfg.Mirror = mirror
@@ -87,14 +93,14 @@ type read struct {
 }
 
 // scan reads all sources. After it, the prefixes in policies are known.
-func scan(_ context.Context, m read) error {
+func (c Config) scan(_ context.Context, m read) error {
 	if err := m.Source.Scan(); err != nil {
 		return err
 	}
 	if m.Peers != nil {
 		m.Peers.Start()
 	}
-	m.Policies.ObservePrefixChanges(m.Addresses.ChangePolicyPrefixes)
+	m.Policies.ObserveSharing(c.Limits.ShareFrom, m.Addresses.ChangeSharedPrefixes)
 	return nil
 }
 
