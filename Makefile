@@ -6,7 +6,7 @@ BIN := $(CURDIR)/bin
 export GIT_OPTIONAL_LOCKS := 0
 FUZZ ?= ./pkg/proxy/... ./pkg/policy/l7 ./internal/proxy/http1 ./internal/proxy/tlsproxy ./internal/proxy/syngate
 FUZZTIME ?= 2m
-MODES ?= WEIR_TEST_FLAGS=--routing=vxlan WEIR_TEST_FLAGS=--kube-proxy-replacement=full WEIR_TEST_STORE=kube
+MODES ?= WEIR_TEST_FLAGS=--routing=vxlan WEIR_TEST_FLAGS=--share-prefixes-from=1 WEIR_TEST_FLAGS=--kube-proxy-replacement=full WEIR_TEST_STORE=kube
 # A command for xargs -P that prints its output in one piece.
 WHOLE = bash -c 'out=$$($(1) "$$@" 2>&1); code=$$?; printf "== %s\n%s\n" "$$*" "$$out"; exit $$code' -
 # Runs unit tests with a fixed seed, and leaves out the packages without tests from the output.

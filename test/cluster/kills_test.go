@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -32,14 +33,21 @@ type trap struct {
 	point *regexp.Regexp // nil: all points pass
 	left  int            // hits until it holds
 	held  net.Conn
+
+	late    string // a point at which the agent always waits a little; empty: none
+	lastHit time.Time
 }
 
 func (p *trap) serve(l net.Listener) {
 	text := make([]byte, 4096)
 	for c, err := l.Accept(); err == nil; c, err = l.Accept() {
 		n, _ := c.Read(text)
+		if string(text[:n]) == p.late {
+			time.Sleep(100 * time.Millisecond)
+		}
 		p.mu.Lock()
 		if p.point != nil && p.point.Match(text[:n]) {
+			p.lastHit = time.Now()
 			if p.left--; p.left == 0 {
 				p.held, p.point = c, nil
 			}

@@ -262,6 +262,18 @@ func TestAPolicyThatDoesNotFitItsMapStillDenies(t *testing.T) {
 	if n := count(); n == 0 || n > 2*37 {
 		t.Errorf("%d cells are let through", n)
 	}
+	allowedByWhy := 0
+	for _, p := range all {
+		for _, a := range web.Addresses {
+			to := netip.AddrPortFrom(a, p.Port).String()
+			if code, _ := run(t, b, nodeCommand(t, box.Binary(t, "weir"), "--socket", b.Socket(), "why", "x/client", to)); code == 0 {
+				allowedByWhy++
+			}
+		}
+	}
+	if n := count(); allowedByWhy != n {
+		t.Errorf("why allows %d cells, but %d are let through", allowedByWhy, n)
+	}
 	code, out := weirStatus(t, b)
 	if code != 1 {
 		t.Errorf("weir status: exit code %d", code)
