@@ -93,6 +93,9 @@
     - code: pod-outside-pool
       cause: A pod has an address from a former prefix of its node, so other nodes cannot reach it.
       next: Recreate the pod, or run `weir check unmanaged --restart`.
+    - code: pool-exhausted
+      cause: New pods get no address.
+      next: Remove the sandboxes that the warning names, or enlarge the pool.
     - code: address-conflict
       cause: A pod has the address of a node or a router.
       next: Recreate the pod.
@@ -165,6 +168,12 @@
     - code: policy-map
       cause: A pod's policy does not [fit its map](what-happens-when.md#something-is-full).
       next: Raise `policy-entries`, and restart the agent.
+    - code: policy-too-large
+      cause: The CIDRs or DNS names of a namespace [do not fit](what-happens-when.md#something-is-full).
+      next: Put them into fewer rules, or raise the limits.
+    - code: shared-prefixes
+      cause: The CIDRs of long lists share identities.
+      next: Only a [downgrade](upgrade.md#to-060) needs a step.
     - code: ipcache
       cause: The kernel's map of addresses and CIDRs cannot be written.
       next: Read the log; the agent tries again.
