@@ -49,16 +49,17 @@ func (m *Manager) continueDeletions(ctx context.Context) (deleted int) {
 // Sweep marks the endpoints whose link is gone, deletes those that the last sweep had
 // already marked, and continues deletions that failed. It returns how many endpoints it
 // deleted.
-func (m *Manager) Sweep(ctx context.Context) (deleted int) { return m.sweep(ctx, m.mark) }
+func (m *Manager) Sweep(ctx context.Context) (deleted int) {
+	return m.continueDeletions(ctx) + len(m.sweep(ctx, m.mark))
+}
 
 // Reclaim is Sweep for a pool without a free address: it does not wait for a second look at a missing link.
-func (m *Manager) Reclaim(ctx context.Context) (deleted int) {
+// It returns the attachments of the deleted endpoints.
+func (m *Manager) Reclaim(ctx context.Context) (attachments []string) {
 	return m.sweep(ctx, func(uint16) bool { return true })
 }
 
-func (m *Manager) sweep(ctx context.Context, isDue func(id uint16) bool) (deleted int) {
-	deleted = m.continueDeletions(ctx)
-
+func (m *Manager) sweep(ctx context.Context, isDue func(id uint16) bool) (attachments []string) {
 	const reason = "its interface is gone"
 	for _, e := range m.List() {
 		if !e.Row().State.Alive() || !m.missing(e) || !isDue(e.ID) {
@@ -69,9 +70,9 @@ func (m *Manager) sweep(ctx context.Context, isDue func(id uint16) bool) (delete
 			m.log.Warn("Endpoint not deleted; the next sweep tries again", endpoint.LogEndpointID, e.ID, endpoint.LogError, err)
 			continue
 		}
-		deleted++
+		attachments = append(attachments, e.Row().Attachment())
 	}
-	return deleted
+	return attachments
 }
 
 // missing reports whether the endpoint's link is certainly gone. If the link exists, it

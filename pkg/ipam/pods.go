@@ -28,8 +28,8 @@ type PodLeases struct {
 	// addresses of this node. Both are set before anybody asks for a lease.
 	User func(netip.Addr) uint16
 	Own  func() []netip.Addr
-	// Reclaim deletes the endpoints whose link is gone, and returns their number. It may be nil.
-	Reclaim func(context.Context) int
+	// Reclaim frees the addresses of the endpoints whose link is gone. It may be nil.
+	Reclaim func(context.Context)
 	// Tenants says that the authors of Pod objects are not trusted with any address.
 	Tenants bool
 
@@ -83,7 +83,8 @@ func (l *PodLeases) Allocate(ctx context.Context, r Request) (Lease, error) {
 		}
 	}
 	lease, err := l.IPAM.Allocate(ctx, r)
-	if errors.Is(err, ErrExhausted) && l.Reclaim != nil && l.Reclaim(ctx) > 0 {
+	if errors.Is(err, ErrExhausted) && l.Reclaim != nil {
+		l.Reclaim(ctx)
 		lease, err = l.IPAM.Allocate(ctx, r)
 	}
 	return lease, mendable(err)

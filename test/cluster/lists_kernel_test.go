@@ -216,7 +216,7 @@ func TestLongListsSurviveAnUpgradeAndTheWayBack(t *testing.T) {
 	assert.Regexp(t, `(?m)^203.0.113.128/25 .*cidr:203.0.113.128/25`, weir(t, "--socket", socket, "ip", "list"))
 	assert.NotContains(t, weir(t, "--socket", socket, "why", "t/a", "203.0.113.130:7001/UDP", "-o", "json"), "30.0.0.0")
 	c.Boxes[0].Eventually("a flow names the stranger's own CIDR", func() bool {
-		return strings.Contains(weir(t, "--socket", socket, "flows", "--last", "20", "-o", "json"), "cidr:203.0.113.128/25")
+		return strings.Contains(weir(t, "--socket", socket, "observe", "-o", "json"), "cidr:203.0.113.128/25")
 	})
 
 	replaceAgents(box.Binary(t, "weir-agent"), true)

@@ -14,11 +14,11 @@ import (
 
 func TestAFullPoolFailsTheStatusAndTakesBackAddressesWithoutALink(t *testing.T) {
 	const addresses = 5 // of a /29
-	var pods strings.Builder
+	files := map[string]string{}
 	for i := range addresses + 1 {
-		pods.WriteString(box.PodYAML("x", fmt.Sprint("small-", i), "", ""))
+		files[fmt.Sprint(i, ".yaml")] = box.PodYAML("x", fmt.Sprint("small-", i), "", "")
 	}
-	b := box.Start(t, box.Options{BPFRoot: testutils.Kernel(t).BPFRoot, IPv4: "10.79.0.0/29", IPv6: "none", Files: map[string]string{"pods.yaml": pods.String()}})
+	b := box.Start(t, box.Options{BPFRoot: testutils.Kernel(t).BPFRoot, IPv4: "10.79.0.0/29", IPv6: "none", Files: files})
 
 	var last *lab.AttachedPod
 	for i := range addresses {
@@ -30,6 +30,8 @@ func TestAFullPoolFailsTheStatusAndTakesBackAddressesWithoutALink(t *testing.T) 
 		return code == 1 && strings.Contains(out, "10.79.0.0/29 has no free address")
 	})
 
+	b.Remove(fmt.Sprint(addresses-1, ".yaml")) // a live Pod object would keep its address
+	b.Settle()
 	box.Sh(t, last.Netns, "ip link del eth0")
 	require.NoError(t, b.Attach(t.Context(), prepare(t, b, "small", addresses)))
 }

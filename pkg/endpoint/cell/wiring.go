@@ -44,7 +44,6 @@ func tellManager(m *endpointmanager.Manager, source *filesource.Source, repo *re
 		func(addr netip.Addr, _, prefix identity.NumericIdentity) { m.AddressChanged(addr, prefix) },
 		func() { _ = maps.Config.BumpRevisions() }, // it fails only when the agent stops
 	)
-	leases.Reclaim = m.Reclaim
 	leases.User = func(addr netip.Addr) uint16 {
 		if e := m.ByAddr(addr); e != nil {
 			return e.ID
@@ -74,12 +73,21 @@ type hearers struct {
 	Policies    *repository.Repository
 	Counters    *counters.Counters
 	Attachments *creator.Attachments
+	Leases      *ipam.PodLeases
 }
 
 // hearManager tells other modules of changes of endpoints.
 func hearManager(m hearers) {
 	m.Endpoints.Observe(m.forget)
 	m.Endpoints.Observe(conditions.Programs(m.Warnings))
+	m.Leases.Reclaim = m.reclaim
+}
+
+// reclaim frees the addresses of pods without a link before it returns. forget would be too late for the waiting ADD.
+func (m hearers) reclaim(ctx context.Context) {
+	for _, attachment := range m.Endpoints.Reclaim(ctx) {
+		_ = m.Attachments.ReleaseUnused(attachment) // forget tries again, and reports a failure
+	}
 }
 
 // forget tells other modules of a deleted endpoint, also if a sweep deleted it.
