@@ -92,7 +92,7 @@ func sendToHosts(t *testing.T, c *box.Cluster) (stop func()) {
 			if err != nil {
 				return err
 			}
-			defer client.Close()
+			defer func() { _ = client.Close() }()
 
 			for _, server := range append(denied, allowed) {
 				if _, err := client.WriteTo([]byte(time.Now().Format(time.StampMilli)), server.LocalAddr()); err != nil {
@@ -143,7 +143,7 @@ func TestListsChangeUnderTrafficWhileTheIPCacheIsLateAndAgentsAreKilled(t *testi
 	for i, b := range c.Boxes {
 		var l net.Listener
 		require.NoError(t, b.Node().Do(func() (err error) { l, err = net.Listen("unixpacket", fault.Socket); return err }))
-		defer l.Close()
+		t.Cleanup(func() { _ = l.Close() })
 		go traps[i].serve(l)
 	}
 	defer sendToHosts(t, c)()
@@ -162,7 +162,7 @@ func TestListsChangeUnderTrafficWhileTheIPCacheIsLateAndAgentsAreKilled(t *testi
 				if awaitTrap(traps[i]) {
 					kills, misses = kills+1, 0
 					restart(t, b)
-					traps[i].holds().Close()
+					_ = traps[i].holds().Close()
 				}
 			}
 			c.InForce(2)
