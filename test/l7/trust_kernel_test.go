@@ -15,7 +15,6 @@ import (
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/internal/podnamesmap"
 	"github.com/weirnet/weir/pkg/bpf"
-	"github.com/weirnet/weir/pkg/maps/namesmap"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 )
@@ -176,9 +175,13 @@ func openAddresses(t *testing.T, b *box.Box) map[netip.Addr]int {
 	all, err := names.Dump()
 	require.NoError(t, err)
 	require.NoError(t, names.Close())
+
+	var now unix.Timespec // the programs read the clock once in a tick, so an entry outlasts the precise one
+	require.NoError(t, unix.ClockGettime(unix.CLOCK_MONOTONIC_COARSE, &now))
+
 	open := map[netip.Addr]int{}
 	for key, e := range all {
-		if e.End() > namesmap.Now() {
+		if int64(e.End()) > now.Sec {
 			open[key.Address()]++
 		}
 	}
