@@ -86,6 +86,12 @@ func (c *cluster) measureSize(b *testing.B) {
 	status, err := n.Agent.Status(b.Context())
 	require.NoError(b, err)
 	b.Log(status.Components)
+
+	require.NoError(b, n.StopAgent())
+	require.NoError(b, n.StartAgent())
+	require.Eventually(b, func() bool { return box.WaitReady(n.Socket()) == nil }, patience, time.Second)
+	awaitIdle(b, n.Record.AgentPID)
+	b.ReportMetric(cpuTime(b, n.Record.AgentPID).Seconds(), "restart-cpu-s")
 }
 
 // cpuPerChange returns the median CPU time of a process from one change to the next. That leaves
