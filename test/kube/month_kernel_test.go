@@ -365,7 +365,9 @@ func (m *month) callNodePorts() {
 
 // isolateWiki repeats the first suggestion. It must close the new namespace, and give the intruders' denied calls no rule.
 func (m *month) isolateWiki() {
-	assert.Regexp(m.t, `node port.*shop/admin-direct`, m.user(m.readmeCommand("policy suggest")))
+	output := m.user(m.readmeCommand("policy suggest"))
+	assert.Regexp(m.t, `node port.*shop/admin-direct`, output)
+	assert.Contains(m.t, output, "to outside clients: shop/admin 8080/TCP, shop/coupons 8080/TCP\n")
 	m.followReadme("check enforcement", "kubectl apply")
 	m.awaitPolicies()
 
