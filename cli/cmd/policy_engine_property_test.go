@@ -56,11 +56,15 @@ func (c shopCall) String() string {
 	return fmt.Sprintf("%v -> %v %d", c.from.Labels, c.to.Labels, c.port)
 }
 
-func callsAmong(ends []gen.EventPeer) (calls []shopCall) {
+func callsAmong(ends []gen.EventPeer) []shopCall {
+	return slices.DeleteFunc(everyCall(ends), func(c shopCall) bool { return c.from.Pod == "" })
+}
+
+func everyCall(ends []gen.EventPeer) (calls []shopCall) {
 	for _, from := range ends {
 		for _, to := range ends {
 			for _, port := range somePorts {
-				if from.Pod != "" && from.IP != to.IP {
+				if from.IP != to.IP {
 					calls = append(calls, shopCall{from, to, port})
 				}
 			}

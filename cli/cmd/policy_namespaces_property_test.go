@@ -38,17 +38,8 @@ var (
 )
 
 // callsBetween also has those from ends that are no pods.
-func callsBetween(ends []gen.EventPeer) (calls []shopCall) {
-	for _, from := range ends {
-		for _, to := range ends {
-			for _, port := range somePorts {
-				if to.Pod != "" && from.IP != to.IP {
-					calls = append(calls, shopCall{from, to, port})
-				}
-			}
-		}
-	}
-	return calls
+func callsBetween(ends []gen.EventPeer) []shopCall {
+	return slices.DeleteFunc(everyCall(ends), func(c shopCall) bool { return c.to.Pod == "" })
 }
 
 // drawUsersPolicy adds the kinds that reach beyond one namespace to drawPolicyOfEitherKind.
