@@ -30,12 +30,13 @@ type Objects map[string][]*types.Policy
 
 // Excess returns the ids of the policies that must be closed. podPrefixes are those of the whole cluster.
 func (l Limits) Excess(all Objects, podPrefixes []netip.Prefix) (closed []string) {
-	if l.Lines == 0 || upperBound(all).isWithin(l.share()) {
+	atMost := upperBound(all)
+	if l.Lines == 0 || atMost.isWithin(l.share()) {
 		return nil
 	}
 
 	b := budget{Limits: l, meter: newMeter(l.ShareFrom, podPrefixes), room: l.room(linesPerIdentity(all)), kept: maps.Clone(all)}
-	if upperBound(all).isWithin(b.room) || b.cost(all).isWithin(b.room) {
+	if atMost.isWithin(b.room) || b.cost(all).isWithin(b.room) {
 		return nil
 	}
 
