@@ -112,3 +112,18 @@ func TestTheClosedFormKeepsPodsAndDeniesMore(t *testing.T) {
 	assert.Nil(t, rules[3].Peers)
 	assert.Len(t, original[0].Rules[0].Peers, 2)
 }
+
+func TestServerNamesCountAndAreClosedLikeOtherNames(t *testing.T) {
+	tls := types.Rule{Direction: types.Egress, Verdict: types.Allow, L7: &types.L7{Parser: types.ParserTLS}}
+	for _, p := range names("example", 5000).Peers {
+		tls.L7.ServerNames = append(tls.L7.ServerNames, p.Name)
+	}
+	all := victim().with("tenant", "tls", tls)
+
+	assert.True(t, Matters(all["tenant/tls"][0]))
+	assert.Equal(t, []string{"tenant/tls"}, defaults.Excess(all, nil))
+
+	closed := Closed(all["tenant/tls"])
+	assert.Empty(t, types.NameSelectors(closed))
+	assert.Equal(t, []types.Peer{}, closed[0].Rules[0].Peers)
+}

@@ -14,7 +14,10 @@ func Closed(policies []*types.Policy) (closed []*types.Policy) {
 		c := *p
 		c.Rules = nil
 		for _, r := range p.Rules {
-			if slices.ContainsFunc(r.Peers, isCostly) {
+			switch {
+			case len(serverNames(r)) > 0: // without its names, the rule would allow all traffic to its peers
+				r.Peers, r.L7 = []types.Peer{}, nil
+			case slices.ContainsFunc(r.Peers, isCostly):
 				r.Peers = closedPeers(r)
 			}
 			c.Rules = append(c.Rules, r)

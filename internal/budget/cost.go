@@ -1,6 +1,7 @@
 package budget
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -24,11 +25,19 @@ func (c cost) isWithin(limit cost) bool {
 // Matters reports whether a change of a policy can change the result of Excess.
 func Matters(p *types.Policy) bool {
 	return slices.ContainsFunc(p.Rules, func(r types.Rule) bool {
-		return slices.ContainsFunc(r.Peers, isCostly) || isWide(r)
+		return slices.ContainsFunc(r.Peers, isCostly) || len(serverNames(r)) > 0 || isWide(r)
 	})
 }
 
 func isCostly(p types.Peer) bool { return p.CIDR != nil || p.Name != "" }
+
+// serverNames returns those of a rule that take identities, as the names of its peers do.
+func serverNames(r types.Rule) []types.NameMatch {
+	if r.L7 == nil || r.Direction != types.Egress {
+		return nil
+	}
+	return r.L7.ServerNames
+}
 
 func eachRule(all Objects, visit func(p *types.Policy, r types.Rule)) {
 	for _, policies := range all {
@@ -43,6 +52,7 @@ func eachRule(all Objects, visit func(p *types.Policy, r types.Rule)) {
 // upperBound is the cost if nothing were shared or named twice. It is quick.
 func upperBound(all Objects) (c cost) {
 	eachRule(all, func(_ *types.Policy, r types.Rule) {
+		c.identities += identitiesPerName * len(serverNames(r))
 		for _, peer := range r.Peers {
 			switch {
 			case peer.CIDR != nil:
@@ -72,24 +82,14 @@ func newMeter(shareFrom int, podPrefixes []netip.Prefix) meter {
 }
 
 func (m meter) cost(all Objects) cost {
+	policies := slices.Concat(slices.Collect(maps.Values(all))...)
 	var counted policy.Names
-	for _, policies := range all {
-		for _, p := range policies {
-			counted.Count(p, 1)
-		}
+	for _, p := range policies {
+		counted.Count(p, 1)
 	}
 	prefixes, leaders := counted.Prefixes(), counted.Leaders(m.shareFrom)
 
-	names := map[types.NameMatch]bool{}
-	eachRule(all, func(_ *types.Policy, r types.Rule) {
-		for _, peer := range r.Peers {
-			if peer.Name != "" {
-				names[peer.Name] = true
-			}
-		}
-	})
-
-	c := cost{identities: identitiesPerName * len(names), prefixes: len(prefixes)}
+	c := cost{identities: identitiesPerName * len(types.NameSelectors(policies)), prefixes: len(prefixes)}
 	for prefix, matchesPods := range prefixes {
 		leader, isShared := leaders[prefix]
 		if !isShared || leader == prefix || (matchesPods && m.pods.OverlapsPrefix(prefix)) { // the addresses of pods share nothing
