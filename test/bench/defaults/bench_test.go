@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
-	"maps"
 	"math"
 	"math/rand/v2"
 	"os/exec"
@@ -95,17 +94,37 @@ type way struct {
 
 type ways struct{ nodePort, balancer, remoteBackend, masqueraded, local way }
 
-// BenchmarkPackets runs the modes of test/bench/load/pp.c.
+// row is a way through Weir, and the same way without it.
+type row struct {
+	name           string
+	weir, baseline way
+}
+
+// BenchmarkClusterIP measures the usual call: from a pod to a cluster IP, whose backend is on the same node.
+// It has a cluster of its own, because with iptables each further Service slows the baseline's new connections.
+func BenchmarkClusterIP(b *testing.B) {
+	c := startCluster(b)
+	iptables := c.newNode("iptables").withPTP().withKubeProxy().serveClusterIP()
+	nftables := c.newNode("nftables").withPTP().withKubeProxyIn("nftables").serveClusterIP()
+	plugin := c.newNode("plugin").withKubeProxy().withAgent("").serveClusterIP()
+	chained := c.newNode("chained").withPTP().withKubeProxy().withAgent(chainedValues).serveClusterIP()
+	audit := c.newNode("audit").withPTP().withKubeProxy().withAgent("chained.enabled=true").serveClusterIP()
+
+	c.compareRows(b, []row{
+		{"plugin", plugin, iptables},
+		{"chained", chained, iptables},
+		{"chained in audit", audit, iptables},
+		{"kube-proxy with nftables", nftables, iptables},
+	})
+}
+
+// BenchmarkPackets measures the ways between a pod and the outside, and between two pods.
 func BenchmarkPackets(b *testing.B) {
 	c := startCluster(b)
 	linux := c.newNode("linux").withPTP().withRouting().withKubeProxy().serve()
 	ptp := c.newNode("ptp").withPTP().serve()
 	chained := c.newNode("chained").withPTP().withAgent(chainedValues).serve()
 
-	type row struct {
-		name           string
-		weir, baseline way
-	}
 	rows := []row{{"chained to ptp", chained.local, ptp.local}}
 	for _, mode := range []string{"stack", "shortcut"} {
 		beside := c.newNode("beside-" + mode).withKubeProxy().withAgent("outsideTraffic=" + mode).serve()
@@ -122,7 +141,11 @@ func BenchmarkPackets(b *testing.B) {
 			row{mode + "/load balancer", alone.balancer, linux.balancer},
 			row{mode + "/remote backend", alone.remoteBackend, linux.remoteBackend})
 	}
+	c.compareRows(b, rows)
+}
 
+// compareRows runs the modes of test/bench/load/pp.c on each row.
+func (c *cluster) compareRows(b *testing.B, rows []row) {
 	time.Sleep(10 * time.Second) // the agents move the programs of new pods to TCX
 	for _, row := range rows {
 		b.Run(row.name, func(b *testing.B) { c.comparePackets(b, row.weir, row.baseline) })
@@ -138,23 +161,19 @@ func BenchmarkForwardedClients(b *testing.B) {
 	c.create("/apis/networking.k8s.io/v1/namespaces/default/networkpolicies",
 		"{metadata: {name: forwarded}, spec: {podSelector: {}, ingress: [{ports: [{port: 6000, endPort: 6001}, {port: 6002, protocol: UDP}]}]}}")
 
-	rows := map[string]way{}
+	var rows []row
 	for _, mode := range []string{"stack", "shortcut"} {
 		values := "outsideTraffic=" + mode
 		beside := c.newPair("beside-" + mode).withKubeProxy().withAgent(values)
 		beside.neighbour.withAPILink().withAgent(values)
-		rows[mode+"/beside kube-proxy"] = beside.serve().remoteBackend
+		rows = append(rows, row{mode + "/beside kube-proxy", beside.serve().remoteBackend, linux.remoteBackend})
 
 		values += ",kubeProxy=false,apiServer.host=198.19.0.254"
 		alone := c.newPair("alone-" + mode).withAgent(values)
 		alone.neighbour.withAPILink().withAgent(values)
-		rows[mode+"/without kube-proxy"] = alone.serve().remoteBackend
+		rows = append(rows, row{mode + "/without kube-proxy", alone.serve().remoteBackend, linux.remoteBackend})
 	}
-
-	time.Sleep(10 * time.Second) // the agents move the programs of new pods to TCX
-	for _, name := range slices.Sorted(maps.Keys(rows)) {
-		b.Run(name, func(b *testing.B) { c.comparePackets(b, rows[name], linux.remoteBackend) })
-	}
+	c.compareRows(b, rows)
 }
 
 func (c *cluster) pp(ctx context.Context, args ...string) *exec.Cmd {
@@ -166,6 +185,25 @@ func (n *node) createSlice(service string, backend pod) {
   addressType: IPv4, ports: %s, endpoints: [{addresses: [%s], nodeName: %[1]s}]}`, n.name, service, ports, backend.addr)
 }
 
+func (n *node) startServer(ns lab.Netns) {
+	cmd := n.pp(n.Context(), "server")
+	_, err := cmd.StdinPipe() // it serves until this ends
+	require.NoError(n, err)
+	require.NoError(n, ns.Do(cmd.Start))
+	n.Cleanup(func() { _ = cmd.Wait() })
+}
+
+// serveClusterIP starts a client and a server, and returns the way through a Service that has only this server.
+func (n *node) serveClusterIP() way {
+	client, server := n.addPod("client"), n.addPod("server")
+	n.startServer(server.netns)
+
+	clusterIP := fmt.Sprint("10.96.1.", n.count)
+	n.create("/api/v1/namespaces/default/services", "{metadata: {name: %s}, spec: {clusterIP: %s, ports: %s}}", n.name, clusterIP, ports)
+	n.createSlice(n.name, server)
+	return way{client.netns, clusterIP}
+}
+
 func (n *node) serve() ways {
 	client, server := n.addPod("client"), n.addPod("server")
 	n.createSlice("load", server)
@@ -175,11 +213,7 @@ func (n *node) serve() ways {
 	n.neighbour.createSlice(n.name, remote)
 
 	for _, ns := range []lab.Netns{server.netns, remote.netns, n.outside} {
-		cmd := n.pp(n.Context(), "server")
-		_, err := cmd.StdinPipe() // it serves until this ends
-		require.NoError(n, err)
-		require.NoError(n, ns.Do(cmd.Start))
-		n.Cleanup(func() { _ = cmd.Wait() })
+		n.startServer(ns)
 	}
 
 	return ways{
