@@ -16,7 +16,7 @@ func TestChainedSpecsOnFlannel(t *testing.T) {
 }
 
 func TestChainedSpecsOnRoutedVeths(t *testing.T) {
-	c := startCluster(t, "ipv4", true, extras{network: "routed", stays: true})
+	c := startCluster(t, "ipv4", true, extras{network: "routed", stays: true, nftables: true})
 	c.addNode()
 	for _, n := range c.nodes {
 		c.addUplinkForPods(n)

@@ -59,6 +59,7 @@ type extras struct {
 	stays    bool   // the network plugin is not uninstalled, so its links are no leak
 	network  string // a script of node/ that connects the pods; empty: Weir does
 	images   string // shell words for the archives that the nodes import; empty: Weir's
+	nftables bool   // kube-proxy has that mode, and not its default iptables
 	site     site
 }
 
@@ -107,7 +108,11 @@ func (c *cluster) makeOutside() {
 // start starts the API server and the first node.
 func (c *cluster) start(kubeProxy bool) {
 	t := c.t
-	c.env = append(c.env, fmt.Sprint("KUBE_PROXY=", kubeProxy))
+	mode := "iptables"
+	if c.nftables {
+		mode = "nftables"
+	}
+	c.env = append(c.env, fmt.Sprint("KUBE_PROXY=", kubeProxy), "PROXY_MODE="+mode)
 
 	var pods, services []string
 	for _, family := range c.families {

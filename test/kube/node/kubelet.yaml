@@ -9,7 +9,6 @@ clusterDNS: [10.96.0.10]
 clusterDomain: cluster.local
 resolvConf: ""
 volumePluginDir: /var/lib/kubelet/volume-plugins
-makeIPTablesUtilChains: false
 # A full disk must not evict pods or delete images.
 imageGCHighThresholdPercent: 100
 evictionHard: {memory.available: 50Mi}

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # node.sh runs a Kubernetes node, and on node1 the controllers, until its standard input is closed. Start it in a network namespace
 # of its own, in a folder with the files beside it, admin.kubeconfig, kubelet.kubeconfig, ca.crt, key.pem and the images
-# (*.tar). The environment gives NODE_NAME, NODE_IPS, POD_CIDRS, and DISK, EVICTS and KUBE_PROXY (true or false).
+# (*.tar). The environment gives NODE_NAME, NODE_IPS, POD_CIDRS, PROXY_MODE, and DISK, EVICTS and KUBE_PROXY (true or false).
 # NETWORK, if set, names the script of a network plugin other than Weir. NETWORK.toml may have further settings of containerd.
 #
 # The node has its own processes, mounts and cgroups. It writes to this folder only; the logs are in log/, and run/ is its /run.
@@ -119,7 +119,7 @@ inside() {
 	start kubelet --config=kubelet.yaml --kubeconfig=kubelet.kubeconfig --node-ip="$NODE_IPS" --local-storage-capacity-isolation="$EVICTS" \
 		--housekeeping-interval="$($EVICTS && echo 10s || echo 1m)"
 	if $KUBE_PROXY; then # its default size of the conntrack table would hold for the whole machine
-		start kube-proxy --kubeconfig=admin.kubeconfig --proxy-mode=nftables --cluster-cidr="$POD_CIDRS" --conntrack-max-per-core=0
+		start kube-proxy --kubeconfig=admin.kubeconfig --proxy-mode="$PROXY_MODE" --cluster-cidr="$POD_CIDRS" --conntrack-max-per-core=0
 	fi
 	[ -z "${NETWORK:-}" ] || start "./$NETWORK.sh"
 	cat
