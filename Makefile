@@ -170,7 +170,7 @@ race: RACE = -race
 race: deps build # the tests of PACKAGES (default: all) with the race detector; it stays in bin/ until the next build (root)
 	@GORACE=atexit_sleep_ms=0 $(GO) run ./test/run -race $(PACKAGES)
 
-SOAK_PARTS := soak-node soak-cluster soak-packages soak-builds soak-l7 soak-modes soak-why twin test-kube day
+SOAK_PARTS := soak-node soak-cluster soak-packages soak-builds soak-l7 soak-modes soak-why twin test-kube test-newest day
 SOAK_PARTS += conformance conformance-mcs test-chained test-encryption test-mesh test-edge test-egress test-ui test-metallb
 SOAK_PARTS += kernels machines neighbours test-publish fresh
 LONG_TESTS = WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -tags soak -skip "^Test(MetalLB|Edge)" -count=1 -p 1 -timeout 4h
@@ -294,6 +294,14 @@ kube: kube-node # install Kubernetes, and build containerd, the upstream Network
 
 test-kube: kube image # install Weir on a real kubelet and run the upstream specs; FOCUS=REGEXP chooses some (root)
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -parallel 2 -timeout 4h -run "$(CLUSTER)" -skip "^(TestDay|TestChained|TestConformance|TestEncryption|TestEdge|TestEgress|TestMesh|TestMultiCluster|TestPublish|TestUI)" ./test/kube
+
+# It has a cache of its own, so the other targets keep their Kubernetes.
+.PHONY: test-newest
+test-newest: export WEIR_KUBE_NEWEST = 1
+test-newest: export WEIR_KUBE_CACHE := $(or $(WEIR_KUBE_CACHE),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/weir-kube)-newest
+test-newest: # make test-kube, and the README's way through a month, on the newest Kubernetes of the Go modules (root)
+	@$(MAKE) test-kube
+	@$(MAKE) test-chained CLUSTER=Month
 
 test-chained: kube image # add Weir to flannel under load and remove it; run the upstream specs in chained mode, and the README beside kube-router (root)
 	@test/kube/programs.sh flannel

@@ -13,6 +13,9 @@
 //	ROUTING   of several nodes: vxlan (default) or native
 //	FAMILIES  of the cluster without kube-proxy: ipv4,ipv6 (default), ipv6,ipv4, ipv4 or ipv6
 //
+// "make test-newest" repeats these tests and the month of chained mode with the Kubernetes that upstream/go.mod names.
+// To raise that version, edit the lines "replace" too.
+//
 // "make conformance" runs the 30 tests of network-policy-api for ClusterNetworkPolicy on two nodes without kube-proxy, over IPv4.
 // Tests and manifests are unchanged, but a verdict may take a minute instead of ten seconds. If the kernel lacks SCTP, the pods imitate
 // its handshake on raw sockets. The output then says so, and the run shows no conformance for SCTP. FOCUS is a regular expression for
@@ -44,7 +47,7 @@
 //
 //	Day               follows docs/chained.md on flannel, under the load of the day
 //	SpecsOnFlannel    the NetworkPolicy specs, with the drop-in
-//	SpecsOnRouted     the same on routed veths with source rules, with the merged copy
+//	SpecsOnRouted     the same on routed veths with source rules, with the merged copy; only here has kube-proxy the mode nftables
 //	Failures          undoes failed installs and upgrades, with the folders of k3s
 //	FirstWay          follows the README from traffic to enforced policies, one for each workload
 //	BesideKubeRouter  the README and four repairs, while kube-router enforces NetworkPolicies too; secondengine/ has the steps

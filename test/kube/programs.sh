@@ -7,6 +7,7 @@
 # It also installs BIRD and Debian's containerd, and with "metallb" the controller and the speaker of MetalLB. With "flannel" it builds flannel.
 # With "kuberouter" it builds kube-router, by the newer Go that its module names, and installs ipset. With "prometheus" it unpacks Debian's server.
 # Kubernetes, etcd and Helm come from conda-forge if micromamba is there, and otherwise from Go modules and Debian.
+# With WEIR_KUBE_NEWEST=1, Kubernetes always comes from the Go modules, whose version is the newer one.
 # WEIR_KUBE_CACHE moves the cache. Delete the cache to remove everything.
 set -euo pipefail
 cd "$(dirname "$0")"
@@ -210,13 +211,16 @@ if [ "${1:-}" = edge ]; then
 fi
 # Distributions build podman 5 and later without CNI.
 ! installed podman || [[ $(podman --version) == "podman version 4."* ]] || cached podman_cni "$(cat podman/go.sum)"
-if installed micromamba; then
+newest=${WEIR_KUBE_NEWEST:-}
+if [ -z "$newest" ] && installed micromamba; then
 	cached kubernetes "${packages[*]}"
 else
 	installed etcd etcdctl || cached etcd "$(cat /etc/os-release)"
 	commands=(kube-apiserver kube-controller-manager kubectl kube-proxy)
 	[ "${1:-}" != node ] || commands+=(kube-scheduler kubelet kubeadm)
-	installed "${commands[@]}" || cached from_module "${commands[*]} $(cat upstream/go.sum)"
+	if [ -n "$newest" ] || ! installed "${commands[@]}"; then
+		cached from_module "${commands[*]} $(cat upstream/go.sum)"
+	fi
 	if ! installed helm; then
 		helm=$(../../install/tool.sh helm)
 		ln -sf "$helm" "$cache/bin/"
