@@ -4,7 +4,7 @@ GO ?= go
 BIN := $(CURDIR)/bin
 # A build calls "git status", whose lock would touch .git. Go would then repeat the tests that look at that directory.
 export GIT_OPTIONAL_LOCKS := 0
-FUZZ ?= ./pkg/proxy/... ./pkg/policy/l7 ./internal/proxy/http1 ./internal/proxy/tlsproxy ./internal/proxy/syngate
+FUZZ ?= ./pkg/proxy/... ./pkg/policy/l7 ./internal/proxy/http1 ./internal/proxy/tlsproxy ./internal/proxy/syngate ./internal/linux/xtables
 FUZZTIME ?= 2m
 MODES ?= WEIR_TEST_FLAGS=--routing=vxlan WEIR_TEST_FLAGS=--share-prefixes-from=1 WEIR_TEST_FLAGS=--kube-proxy-replacement=full WEIR_TEST_STORE=kube
 # A command for xargs -P that prints its output in one piece.
@@ -219,7 +219,7 @@ twin: TWIN ?= -seed $(shell date +%s) -for 30m
 twin: deps build # compare Weir with plain Linux and kube-proxy on new seeds for 30 minutes, the proxy for 10 and the egress gateway for 5; TWIN has the flags (root)
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags soak -count=1 -v -timeout 0 -run "NoApplication.*$(PART)" ./test/twin -args $(TWIN)
 
-fuzz: # run each fuzz target of the packages FUZZ (default: HTTP, DNS and TLS) for FUZZTIME (2m), one on each core
+fuzz: # run each fuzz target of the packages FUZZ (default: HTTP, DNS, TLS and iptables) for FUZZTIME (2m), one on each core
 	@set -eo pipefail; for dir in $$($(GO) list -f '{{.Dir}}' $(FUZZ)); do \
 		find $$dir -maxdepth 1 -name '*_test.go' -exec sed -nE "s|^func (Fuzz\w*).*|-fuzz ^\1$$ $$dir|p" {} +; done | \
 		xargs -r -P $$(nproc) -L 1 $(call WHOLE,$(GO) test -run - -parallel 1 -fuzztime $(FUZZTIME) -fuzzminimizetime 100x)

@@ -81,7 +81,7 @@ func (n Node) packetFilter(ctx context.Context, r *Result) error {
 	}
 	s, err := filter.Look(ctx, pools, link.HostPrefix)
 	if s.Unseen != "" {
-		r.warn(s.Unseen, "apt-get install iptables")
+		r.warn(s.Unseen, "run weir-agent preflight as root")
 	}
 	var chains, commands []string
 	for _, rule := range s.Missing {
@@ -91,6 +91,12 @@ func (n Node) packetFilter(ctx context.Context, r *Result) error {
 	switch text := "forwarded packets are dropped by " + strings.Join(slices.Compact(chains), " and "); {
 	case len(chains) == 0:
 		r.Seen = "no forward chain drops the packets of pods"
+	case slices.ContainsFunc(s.Missing, func(m filter.Rule) bool { return !m.Chain.Writable() }):
+		if len(n.Pools) == 0 {
+			r.warn(text, "accept the pod network there, unless a rule does; weir status names the commands")
+		} else {
+			r.fail(text, "on the host, run: "+strings.Join(commands, "; "))
+		}
 	case n.AcceptForward:
 		r.Seen = text + "; the agent adds rules for its pods"
 	case len(n.Pools) == 0:

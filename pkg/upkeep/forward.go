@@ -63,7 +63,7 @@ func ForwardWith(pools []Pool, accept bool, transit Transit) Step {
 				return r, nil
 			}
 			if s.Unseen != "" {
-				r.Warnings = append(r.Warnings, health.Warning{Code: code, Text: "cannot find out whether the node's packet filter drops forwarded packets: " + s.Unseen, Next: "install iptables"})
+				r.Warnings = append(r.Warnings, health.Warning{Code: code, Text: "cannot find out whether the node's packet filter drops forwarded packets: " + s.Unseen, Next: "on the host: iptables-legacy -S FORWARD"})
 			}
 			if accept {
 				made, err := filter.Keep(ctx, s)
@@ -77,7 +77,11 @@ func ForwardWith(pools []Pool, accept bool, transit Transit) Step {
 				if err == nil {
 					return r, nil
 				}
-				r.Warnings = append(r.Warnings, transit.dropping(code, s, s.Lacking(), "the rules of --accept-forward could not be set: "+err.Error())...)
+				failure := "the rules of --accept-forward could not be set: " + err.Error()
+				r.Warnings = append(r.Warnings, transit.dropping(code, s, s.Lacking(), failure)...)
+				if len(s.Lacking()) == 0 { // a rule could not be moved or removed
+					r.Warnings = append(r.Warnings, health.Warning{Code: code, Text: failure, Next: "remove the cause; the agent tries again by itself"})
+				}
 				return r, nil
 			}
 			if err := filter.Withdraw(ctx, s); err != nil {
@@ -119,8 +123,13 @@ func (t Transit) dropping(code string, s filter.State, missing []filter.Rule, mo
 		if more != "" {
 			text += "; " + more
 		}
-		out = append(out, health.Warning{Code: code, Subject: c.String(), Breaks: breaks, Text: text,
-			Next: strings.Join(commands[c], "; ") + " (or start the agent with --accept-forward, which keeps these rules)"})
+		next := strings.Join(commands[c], "; ")
+		if c.Writable() {
+			next += " (or start the agent with --accept-forward, which keeps these rules)"
+		} else {
+			next += " (on the host, also after each boot; --accept-forward cannot set these rules, because the agent has no " + c.Tool + ")"
+		}
+		out = append(out, health.Warning{Code: code, Subject: c.String(), Breaks: breaks, Text: text, Next: next})
 	}
 	return out
 }

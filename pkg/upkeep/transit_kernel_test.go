@@ -2,7 +2,9 @@ package upkeep
 
 import (
 	"net/netip"
+	"os"
 	"os/exec"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -53,4 +55,32 @@ func TestAZoneThatTrustsAllPodsBreaksNone(t *testing.T) {
 		require.Len(t, r.Warnings, 1)
 		require.Equal(t, breaks, r.Warnings[0].Breaks, r.Warnings[0].Text)
 	}
+}
+
+func TestWithoutIPTablesALegacyFirewallGetsCommandsForTheHost(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("iptables-legacy"))
+	hostPath := os.Getenv("PATH")
+	t.Setenv("PATH", "")
+	onHost := func(script string) {
+		require.NoError(t, exec.CommandContext(t.Context(), "/bin/sh", "-ec", "PATH='"+hostPath+"'; "+script).Run())
+	}
+	step := Forward([]Pool{{Prefix: netip.MustParsePrefix("10.0.1.0/24")}}, true)
+	warnings := func() []health.Warning {
+		r, err := step.Ensure(t.Context())
+		require.NoError(t, err)
+		require.Empty(t, r.Changed, "it claims no repair")
+		return r.Warnings
+	}
+
+	onHost("iptables-legacy -N KUBE-FORWARD; iptables-legacy -A FORWARD -j KUBE-FORWARD")
+	require.Empty(t, warnings())
+
+	onHost("iptables-legacy -P FORWARD DROP")
+	blocked := warnings()
+	require.Len(t, blocked, 1)
+	require.Equal(t, health.BreaksPods, blocked[0].Breaks)
+
+	commands, _, _ := strings.Cut(blocked[0].Next, " (on the host")
+	onHost(commands)
+	require.Empty(t, warnings())
 }

@@ -110,12 +110,16 @@ func (b *Batch) DeleteElements(s *nftables.Set, elements []nftables.SetElement) 
 
 // Append adds a rule at the end of a chain. The comment may be empty.
 func (b *Batch) Append(c *nftables.Chain, comment string, parts ...Exprs) {
-	b.rule(netlink.Append, c, comment, parts)
+	b.rule(netlink.Append, 0, c, comment, parts)
 }
 
-// Insert adds a rule at the beginning of a chain.
-func (b *Batch) Insert(c *nftables.Chain, comment string, parts ...Exprs) {
-	b.rule(0, c, comment, parts)
+// Insert adds a rule after the one with a handle, or at the beginning of the chain if that is 0.
+func (b *Batch) Insert(c *nftables.Chain, after uint64, comment string, parts ...Exprs) {
+	var place netlink.HeaderFlags
+	if after != 0 {
+		place = netlink.Append
+	}
+	b.rule(place, after, c, comment, parts)
 }
 
 // Delete removes a rule.
@@ -123,10 +127,13 @@ func (b *Batch) Delete(c *nftables.Chain, handle uint64) {
 	b.err = errors.Join(b.err, b.DelRule(&nftables.Rule{Table: c.Table, Chain: c, Handle: handle}))
 }
 
-func (b *Batch) rule(place netlink.HeaderFlags, c *nftables.Chain, comment string, parts []Exprs) {
+func (b *Batch) rule(place netlink.HeaderFlags, neighbour uint64, c *nftables.Chain, comment string, parts []Exprs) {
 	rule := netlink.NewAttributeEncoder()
 	rule.String(unix.NFTA_RULE_TABLE, c.Table.Name)
 	rule.String(unix.NFTA_RULE_CHAIN, c.Name)
+	if neighbour != 0 {
+		rule.Bytes(unix.NFTA_RULE_POSITION, binary.BigEndian.AppendUint64(nil, neighbour))
+	}
 	rule.Nested(unix.NFTA_RULE_EXPRESSIONS, func(list *netlink.AttributeEncoder) error {
 		for _, e := range slices.Concat(parts...) {
 			list.Do(netlink.Nested|unix.NFTA_LIST_ELEM, func() ([]byte, error) { return encode(byte(c.Table.Family), e) })

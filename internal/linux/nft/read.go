@@ -86,7 +86,11 @@ func (c Conn) Rules(t *nftables.Table, chain string) (rules []Rule, err error) {
 			r.Comment = unix.ByteSliceToString(u[2:])
 		}
 		for _, e := range a.nested(unix.NFTA_RULE_EXPRESSIONS) {
-			r.Exprs = append(r.Exprs, decode(f, parse(e.Data)))
+			decoded := decode(f, parse(e.Data))
+			if decoded.Name == "xt comment" { // iptables-restore writes every comment in this form
+				r.Comment = parse(decoded.data).text(unix.NFTA_MATCH_INFO)
+			}
+			r.Exprs = append(r.Exprs, decoded)
 		}
 		rules = append(rules, r)
 	})

@@ -10,7 +10,8 @@
 // # Neighbours
 //
 // Called by pkg/upkeep. It reads nftables, and so the rules of iptables-nft, through
-// internal/linux/nft. It runs iptables-legacy only if the kernel has legacy tables.
+// internal/linux/nft, and the tables of iptables-legacy through internal/linux/xtables.
+// It runs iptables-legacy only to change those.
 //
 // # Rules
 //
@@ -20,8 +21,11 @@
 //   - A chain counts as accepting packets of pods if it, or a chain to which all packets
 //     jump, has accept rules for source and destination with a prefix that contains the
 //     pool, or for the links of pods. Rules with further conditions do not count.
-//   - Weir recognizes its rules by their comment. It never changes other rules, nor the
-//     policy of a chain.
+//   - A rule goes right after kube-proxy's jumps, which enforce source ranges and refuse Services
+//     without backends, and else first. A kube-proxy that starts later puts its jumps first.
+//     The end of the chain would be too late: ufw and firewalld log and reject in chains before it.
+//   - Weir recognizes its rules by their comment, in the chains that it can change. It never changes
+//     other rules, nor the policy of a chain.
 //   - Every call has a timeout.
 //
 // # After a restart

@@ -7,10 +7,12 @@ import (
 	"net/netip"
 	"os/exec"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/weirnet/weir/internal/linux/nft"
+	"github.com/weirnet/weir/internal/linux/xtables"
 )
 
 // timeout bounds one look or change.
@@ -28,6 +30,16 @@ type Chain struct {
 	// Drops says how the chain drops packets that no rule accepts: "policy" or "last
 	// rule".
 	Drops string
+
+	// kubeProxy is the last rule that leads to kube-proxy's checks before the chain's end; zero: there is none.
+	// Weir's rules belong right after it.
+	kubeProxy position
+}
+
+// position is the place of a rule in its chain.
+type position struct {
+	number int    // the first rule has 1
+	handle uint64 // of nft
 }
 
 func (c Chain) String() string {
@@ -38,6 +50,15 @@ func (c Chain) String() string {
 }
 
 func (c Chain) nft() bool { return c.Table != "" }
+
+// Writable reports whether this process can change the chain. For iptables-legacy, it needs that program.
+func (c Chain) Writable() bool {
+	if c.nft() {
+		return true
+	}
+	_, err := exec.LookPath(c.Tool)
+	return err == nil
+}
 
 // sees tells whether packets of the prefix's family go through the chain.
 func (c Chain) sees(p netip.Prefix) bool {
@@ -60,19 +81,29 @@ type Rule struct {
 
 	NodePorts bool // in place of both: the packets between outside clients and the backends of Services
 
-	handle uint64 // of nft, of a rule that is there
+	at        position // of a rule that is there
+	unreached bool     // it stands behind a rule that drops all packets
 }
+
+// early reports whether a rule that is there takes packets away from kube-proxy's checks.
+func (r Rule) early() bool { return r.at.number < r.Chain.kubeProxy.number }
 
 // Command is the command that inserts the rule, for people.
 func (r Rule) Command() string { return strings.Join(r.insert(""), " ") }
 
-// insert is the command that puts the rule first in its chain. Only iptables gets the comment.
+// insert is the command that puts the rule at its place in its chain. Only iptables gets the comment.
 func (r Rule) insert(comment string) []string {
-	if !r.Chain.nft() {
-		return append([]string{r.Chain.Tool, "-w", "2", "-I", r.Chain.Name}, r.match(comment)...)
+	place := []string{"-I", r.Chain.Name}
+	followsKubeProxy := r.Chain.kubeProxy.number > 0
+	if followsKubeProxy {
+		place = append(place, strconv.Itoa(r.Chain.kubeProxy.number+1))
 	}
-	if tool := r.Chain.iptablesNft(); tool != "" && r.NodePorts { // see acceptMark
-		return append([]string{tool, "-I", r.Chain.Name}, r.match(comment)...)
+
+	if !r.Chain.nft() {
+		return slices.Concat([]string{r.Chain.Tool, "-w", "2"}, place, r.match(comment))
+	}
+	if tool := r.Chain.iptablesNft(); tool != "" && (followsKubeProxy || r.NodePorts) { // see acceptMark
+		return slices.Concat([]string{tool}, place, r.match(comment))
 	}
 	field, deviceField := "saddr", "iifname"
 	if r.To {
@@ -88,7 +119,7 @@ func (r Rule) insert(comment string) []string {
 	return append(command, familyOf(r.Prefix), field, r.Prefix.String(), "accept")
 }
 
-// add puts the rule first in its chain, as one of ours.
+// add puts the rule at its place in its chain, as one of ours.
 func (r Rule) add(ctx context.Context) error {
 	if r.Chain.nft() && r.NodePorts {
 		return r.Chain.acceptMark(ctx)
@@ -102,7 +133,7 @@ func (r Rule) add(ctx context.Context) error {
 // remove takes a rule of ours away.
 func (r Rule) remove(ctx context.Context) error {
 	if r.Chain.nft() {
-		return nft.Commit(ctx, func(b *nft.Batch) { b.Delete(r.Chain.inKernel(), r.handle) })
+		return nft.Commit(ctx, func(b *nft.Batch) { b.Delete(r.Chain.inKernel(), r.at.handle) })
 	}
 	return run(ctx, append([]string{r.Chain.Tool, "-w", "2", "-D", r.Chain.Name}, r.match(comment)...))
 }
@@ -158,36 +189,43 @@ func (s State) Through(device string) State {
 }
 
 // Lacking returns the missing rules that Weir has not inserted either.
-func (s State) Lacking() []Rule { return without(s.Missing, s.Ours) }
+func (s State) Lacking() []Rule {
+	return without(s.Missing, slices.DeleteFunc(slices.Clone(s.Ours), func(r Rule) bool { return r.unreached }))
+}
 
 func without(rules, others []Rule) []Rule {
 	return slices.DeleteFunc(slices.Clone(rules), func(r Rule) bool { return slices.ContainsFunc(others, r.same) })
 }
 
-// Look reads the node's packet filter. podLinks is how the names of the pods'
-// links begin.
-func Look(ctx context.Context, pools []netip.Prefix, podLinks string) (State, error) {
-	return systemTools().look(ctx, pools, podLinks)
-}
-
 // Legacy reports whether the kernel has a filter table of iptables-legacy.
 func Legacy() bool {
-	t := systemTools()
-	return t.legacy("ip") || t.legacy("ip6")
+	return slices.ContainsFunc(xtables.Families, func(f xtables.Family) bool {
+		present, _ := f.Has(legacyTable) // Look reports the error
+		return present
+	})
 }
 
-// Keep inserts the missing rules and removes rules of Weir that are no longer needed. It
-// returns the inserted rules.
+// Keep inserts the missing rules, moves those that stand before kube-proxy's checks, and removes rules of
+// Weir that are no longer needed. It returns the inserted rules, without the moved ones.
 func Keep(ctx context.Context, s State) ([]Rule, error) {
+	placed := slices.DeleteFunc(slices.Clone(s.Ours), func(r Rule) bool { return r.early() || r.unreached })
+
+	// Insertions come first: a rule that moves leaves no gap, and a removal would change the numbers.
+	var failed []Rule
 	var errs []error
-	for _, r := range without(s.Ours, s.Missing) {
-		errs = append(errs, r.remove(ctx))
+	for _, r := range without(s.Missing, placed) {
+		if err := r.add(ctx); err != nil {
+			failed = append(failed, r)
+			errs = append(errs, err)
+		}
 	}
-	lacking := s.Lacking()
-	for _, r := range lacking {
-		errs = append(errs, r.add(ctx))
+
+	for _, r := range without(s.Ours, failed) {
+		if r.early() || !slices.ContainsFunc(s.Missing, r.same) {
+			errs = append(errs, r.remove(ctx))
+		}
 	}
-	return lacking, errors.Join(errs...)
+	return without(s.Lacking(), failed), errors.Join(errs...)
 }
 
 // Withdraw removes all rules of Weir.

@@ -1,6 +1,7 @@
 package filter
 
 import (
+	"net/netip"
 	"os/exec"
 	"strings"
 	"testing"
@@ -8,6 +9,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/pkg/testutils"
+)
+
+var (
+	v4    = netip.MustParsePrefix("10.244.0.0/24")
+	v6    = netip.MustParsePrefix("fd00:244::/64")
+	pools = []netip.Prefix{v4, v6}
 )
 
 // sh runs a command in the test's namespace.
@@ -68,15 +75,6 @@ func TestN63EveryWayToDropForwardedPacketsIsSeen(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestN63WhatCannotBeSeenIsTold(t *testing.T) {
-	testutils.Kernel(t, testutils.Tool("iptables-legacy"))
-	sh(t, "iptables-legacy -P FORWARD DROP; ip6tables-nft -P FORWARD DROP")
-	t.Setenv("PATH", "")
-	s := look(t)
-	require.Contains(t, s.Unseen, "iptables-legacy, but this tool is not installed")
-	require.Len(t, s.Missing, 2, "nftables needs no tool")
 }
 
 func TestOurRulesAreThoseOfNftAndIPTablesCanReadThem(t *testing.T) {

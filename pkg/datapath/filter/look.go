@@ -3,27 +3,17 @@ package filter
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"net/netip"
-	"os"
-	"os/exec"
 	"slices"
 	"strings"
+
+	"github.com/google/nftables/expr"
+
+	"github.com/weirnet/weir/internal/linux/xtables"
 )
 
-// tools are the commands that are asked; tests put others in their place.
-type tools struct {
-	iptables map[string][2]string // per family: the tool for legacy tables, and its name on older systems
-	proc     string               // with the lists of legacy tables
-}
-
-func systemTools() tools {
-	return tools{
-		iptables: map[string][2]string{"ip": {"iptables-legacy", "iptables"}, "ip6": {"ip6tables-legacy", "ip6tables"}},
-		proc:     "/proc/thread-self/net/",
-	}
-}
+// maxDepth bounds the jumps that are followed.
+const maxDepth = 8
 
 // accepts lists the packets that a chain accepts without further conditions.
 type accepts struct {
@@ -64,7 +54,9 @@ type seen struct {
 	ours    []Rule
 }
 
-func (t tools) look(ctx context.Context, pools []netip.Prefix, podLinks string) (State, error) {
+// Look reads the node's packet filter. podLinks is how the names of the pods'
+// links begin.
+func Look(ctx context.Context, pools []netip.Prefix, podLinks string) (State, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	chains, err := nftChains(ctx, podLinks)
@@ -72,19 +64,12 @@ func (t tools) look(ctx context.Context, pools []netip.Prefix, podLinks string) 
 		return State{}, err
 	}
 	var s State
-	for _, family := range []string{"ip", "ip6"} {
-		if !t.legacy(family) {
-			continue
+	for _, family := range xtables.Families {
+		c, err := legacyChain(family, podLinks)
+		if err != nil {
+			s.Unseen = err.Error()
 		}
-		c, err := t.iptablesChain(ctx, family, podLinks)
-		switch {
-		case err == nil:
-			chains = append(chains, c)
-		case !errors.Is(err, exec.ErrNotFound):
-			return State{}, err
-		default:
-			s.Unseen = fmt.Sprintf("the kernel has tables of %s, but this tool is not installed", t.iptables[family][0])
-		}
+		chains = append(chains, c)
 	}
 	for _, c := range chains {
 		s.Ours = append(s.Ours, c.ours...)
@@ -105,122 +90,107 @@ func (t tools) look(ctx context.Context, pools []netip.Prefix, podLinks string) 
 	return s, nil
 }
 
-// legacy tells whether the kernel has a filter table of iptables-legacy.
-func (t tools) legacy(family string) bool {
-	names, err := os.ReadFile(t.proc + family + "_tables_names")
-	return err == nil && strings.Contains("\n"+string(names), "\nfilter\n")
+// entry is a rule of either back end.
+type entry struct {
+	matches accepts // the packets that meet its conditions; none if these are unknown
+	verdict expr.Verdict
+	comment string
+	handle  uint64 // of nft
 }
 
-// iptablesChain reads the chain FORWARD with the first tool that is installed.
-func (t tools) iptablesChain(ctx context.Context, family string, podLinks string) (seen, error) {
-	names := t.iptables[family]
-	tool := names[1]
-	if _, err := exec.LookPath(names[0]); err == nil {
-		tool = names[0]
-	}
-	out, err := exec.CommandContext(ctx, tool, "-w", "2", "-S").Output()
-	if err != nil {
-		return seen{}, fmt.Errorf("ask %s for the packet filter: %w", tool, explain(err))
-	}
-	return readIPTables(string(out), Chain{Tool: tool, Family: family, Name: "FORWARD"}, podLinks), nil
-}
+// table returns the rules of a chain.
+type table func(chain string) ([]entry, error)
 
-// readIPTables reads the form of iptables -S.
-func readIPTables(text string, chain Chain, podLinks string) seen {
+// read judges a base chain.
+func (t table) read(chain Chain) (seen, error) {
 	s := seen{chain: chain}
-	rules := map[string][][]string{}
-	for line := range strings.Lines(text) {
-		words := strings.Fields(line)
-		switch {
-		case len(words) == 3 && words[0] == "-P" && words[1] == chain.Name && words[2] == "DROP":
-			s.chain.Drops = "policy"
-		case len(words) > 2 && words[0] == "-A":
-			rules[words[1]] = append(rules[words[1]], words[2:])
-		}
+	rules, err := t(chain.Name)
+	if err != nil {
+		return seen{}, err
 	}
-	var walk func(name string, depth int)
-	walk = func(name string, depth int) {
-		for _, words := range rules[name] {
-			a, target, ours, ok := readIPTablesRule(words, podLinks)
-			switch {
-			case !ok:
-			case target == "ACCEPT" && ours != nil && depth == 0:
-				s.ours = append(s.ours, *ours)
-			case target == "ACCEPT":
-				s.accepts.add(a)
-			case a.everything && depth < 8 && rules[target] != nil:
-				walk(target, depth+1)
-			case a.everything && depth == 0 && (target == "DROP" || target == "REJECT"):
-				s.chain.Drops = cmp.Or(s.chain.Drops, "last rule")
-				return
+
+	isOurs := func(e entry) bool { return e.comment == comment && chain.Writable() }
+	ended := false
+	for i, e := range rules {
+		at := position{i + 1, e.handle}
+		switch {
+		case isOurs(e):
+			for _, r := range e.matches.rules() {
+				r.at = at
+				r.unreached = ended
+				s.ours = append(s.ours, r)
+			}
+		case !ended:
+			if ended, err = t.follow(e, &s.accepts, 0); err != nil {
+				return seen{}, err
+			}
+			if !ended && strings.HasPrefix(e.verdict.Chain, "KUBE-") {
+				s.chain.kubeProxy = at
 			}
 		}
 	}
-	walk(chain.Name, 0)
+
+	if ended {
+		s.chain.Drops = cmp.Or(s.chain.Drops, "last rule")
+	}
 	for i := range s.ours {
 		s.ours[i].Chain = s.chain
 	}
-	return s
+	return s, nil
 }
 
-// readIPTablesRule reads one rule; not ok if it has conditions beside those that
-// accepts knows.
-func readIPTablesRule(words []string, podLinks string) (a accepts, target string, ours *Rule, ok bool) {
-	conditions := 0
-	var r Rule
-	mine := false
-	for i := 0; i+1 < len(words); i += 2 {
-		value := words[i+1]
-		switch words[i] {
-		case "-s", "-d":
-			p, err := netip.ParsePrefix(value)
-			if err != nil {
-				return a, "", nil, false
-			}
-			conditions++
-			if r.Prefix, r.To = p, words[i] == "-d"; r.To {
-				a.to = append(a.to, p)
-			} else {
-				a.from = append(a.from, p)
-			}
-		case "-i", "-o":
-			conditions++
-			if value != podLinks+"+" {
-				r = Rule{Device: value, To: words[i] == "-o"}
-				a.devices = append(a.devices, r)
-				continue
-			}
-			a.fromPods, a.toPods = a.fromPods || words[i] == "-i", a.toPods || words[i] == "-o"
-		case "--mark":
-			if value != markText {
-				return a, "", nil, false
-			}
-			conditions++
-			a.nodePorts, r.NodePorts = true, true
-		case "-m":
-			if value != "comment" && value != "mark" {
-				return a, "", nil, false
-			}
-		case "--comment":
-			mine = value == comment || value == `"`+comment+`"`
-			if strings.HasPrefix(value, `"`) && !strings.HasSuffix(value, `"`) { // of several words
-				for i+1 < len(words) && !strings.HasSuffix(words[i+1], `"`) {
-					i++
-				}
-			}
-		case "--reject-with":
-		case "-j":
-			target = value
-		default:
-			return a, "", nil, false
+// follow adds what a rule accepts, also in the chains to which it leads. It reports whether the rule drops all other packets.
+func (t table) follow(e entry, accepted *accepts, depth int) (dropsRest bool, err error) {
+	a := e.matches
+	leadsOn := e.verdict.Chain != "" && depth < maxDepth
+	switch {
+	case e.verdict.Kind == expr.VerdictAccept:
+		accepted.add(a)
+	case a.everything && e.verdict.Kind == expr.VerdictDrop:
+		return true, nil
+	case a.everything && leadsOn:
+		return t.walk(e.verdict.Chain, accepted, depth+1)
+	case len(a.rules()) > 0 && leadsOn: // as to a zone of firewalld
+		var zone accepts
+		_, err = t.walk(e.verdict.Chain, &zone, depth+1)
+		if zone.everything {
+			accepted.add(a)
 		}
 	}
-	if conditions > 1 {
-		return a, "", nil, false
+	return false, err
+}
+
+// walk follows the rules of a chain that is no base chain.
+func (t table) walk(chain string, accepted *accepts, depth int) (dropsRest bool, err error) {
+	rules, err := t(chain)
+	someReturn := false
+	for _, e := range rules {
+		dropsRest, err := t.follow(e, accepted, depth)
+		if dropsRest || err != nil {
+			return !someReturn, err
+		}
+
+		if e.verdict.Kind == expr.VerdictReturn || e.verdict.Kind == expr.VerdictGoto {
+			if e.matches.everything {
+				break
+			}
+			someReturn = true
+		}
 	}
-	a.everything = conditions == 0
-	if mine {
-		ours = &r
+	return false, err
+}
+
+// rules returns the prefixes, devices and mark in the form of Weir's rules, without their chain.
+func (a accepts) rules() []Rule {
+	out := slices.Clone(a.devices)
+	for _, p := range a.from {
+		out = append(out, Rule{Prefix: p})
 	}
-	return a, target, ours, true
+	for _, p := range a.to {
+		out = append(out, Rule{Prefix: p, To: true})
+	}
+	if a.nodePorts {
+		out = append(out, Rule{NodePorts: true})
+	}
+	return out
 }

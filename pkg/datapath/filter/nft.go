@@ -1,7 +1,6 @@
 package filter
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -29,7 +28,7 @@ func (r Rule) insertNft(b *nft.Batch) {
 		if r.To {
 			key = expr.MetaKeyOIFNAME
 		}
-		b.Insert(r.Chain.inKernel(), comment, nft.Meta(key).IsName(r.Device), nft.Accept)
+		b.Insert(r.Chain.inKernel(), r.Chain.kubeProxy.handle, comment, nft.Meta(key).IsName(r.Device), nft.Accept)
 		return
 	}
 
@@ -38,7 +37,7 @@ func (r Rule) insertNft(b *nft.Batch) {
 	if r.To {
 		offset = f.Destination
 	}
-	b.Insert(c, comment, f.Address(c.Table, offset).In(r.Prefix), nft.Accept)
+	b.Insert(c, r.Chain.kubeProxy.handle, comment, f.Address(c.Table, offset).In(r.Prefix), nft.Accept)
 }
 
 // nftChains reads the base chains that see forwarded packets.
@@ -46,18 +45,16 @@ func nftChains(ctx context.Context, podLinks string) (out []seen, err error) {
 	err = nft.With(ctx, func(conn nft.Conn) error {
 		chains, err := conn.Chains(&nftables.Table{})
 		for _, c := range chains {
-			s := seen{chain: Chain{Tool: "nft", Family: familyName(c.Table), Table: c.Table.Name, Name: c.Name}}
-			if s.chain.Family == "" || c.Type != nftables.ChainTypeFilter || *c.Hooknum != *nftables.ChainHookForward {
+			chain := Chain{Tool: "nft", Family: familyName(c.Table), Table: c.Table.Name, Name: c.Name}
+			if chain.Family == "" || c.Type != nftables.ChainTypeFilter || *c.Hooknum != *nftables.ChainHookForward {
 				continue
 			}
 			if *c.Policy == nftables.ChainPolicyDrop {
-				s.chain.Drops = "policy"
+				chain.Drops = "policy"
 			}
-			if err := s.walk(conn, c.Name, podLinks, 0); err != nil {
+			s, err := nftTable(conn, c.Table, podLinks).read(chain)
+			if err != nil {
 				return err
-			}
-			for i := range s.ours {
-				s.ours[i].Chain = s.chain
 			}
 			out = append(out, s)
 		}
@@ -78,45 +75,16 @@ func familyName(t *nftables.Table) string {
 	return ""
 }
 
-// walk reads a chain and those that all its packets jump to.
-func (s *seen) walk(conn nft.Conn, chain, podLinks string, depth int) error {
-	table := s.chain.inKernel().Table
-	rules, err := conn.Rules(table, chain)
-	for _, rule := range rules {
-		conditions, verdict := split(rule)
-		a := match(conditions, table.Family, podLinks)
-		switch {
-		case rule.Comment == comment && depth == 0:
-			for _, p := range slices.Concat(a.from, a.to) {
-				s.ours = append(s.ours, Rule{Prefix: p, To: len(a.to) > 0, handle: rule.Handle})
-			}
-			if a.nodePorts {
-				s.ours = append(s.ours, Rule{NodePorts: true, handle: rule.Handle})
-			}
-			for _, r := range a.devices {
-				r.handle = rule.Handle
-				s.ours = append(s.ours, r)
-			}
-		case verdict.Kind == expr.VerdictAccept:
-			s.accepts.add(a)
-		case a.everything && depth < 8 && verdict.Chain != "":
-			if err := s.walk(conn, verdict.Chain, podLinks, depth+1); err != nil {
-				return err
-			}
-		case len(a.from)+len(a.to)+len(a.devices) > 0 && depth < 8 && verdict.Chain != "": // as to a zone of firewalld
-			zone := seen{chain: s.chain}
-			if err := zone.walk(conn, verdict.Chain, podLinks, depth+1); err != nil {
-				return err
-			}
-			if zone.accepts.everything {
-				s.accepts.add(a)
-			}
-		case a.everything && depth == 0 && verdict.Kind == expr.VerdictDrop:
-			s.chain.Drops = cmp.Or(s.chain.Drops, "last rule")
-			return nil
+// nftTable reads the chains of a table when they are asked for.
+func nftTable(conn nft.Conn, t *nftables.Table, podLinks string) table {
+	return func(chain string) (entries []entry, _ error) {
+		rules, err := conn.Rules(t, chain)
+		for _, r := range rules {
+			conditions, verdict := split(r)
+			entries = append(entries, entry{matches: match(conditions, t.Family, podLinks), verdict: verdict, comment: r.Comment, handle: r.Handle})
 		}
+		return entries, err
 	}
-	return err
 }
 
 // split returns the parts of a rule. An unknown expression is a nil condition; a reject is a drop.

@@ -68,7 +68,7 @@ func (c Chain) iptablesNft() string {
 // the native match, and could save and restore the rule without its condition.
 func (c Chain) acceptMark(ctx context.Context) error {
 	insert := func(condition nft.Exprs) error {
-		return nft.Commit(ctx, func(b *nft.Batch) { b.Insert(c.inKernel(), comment, condition, nft.Accept) })
+		return nft.Commit(ctx, func(b *nft.Batch) { b.Insert(c.inKernel(), c.kubeProxy.handle, comment, condition, nft.Accept) })
 	}
 
 	if c.iptablesNft() != "" && insert(nft.Exprs{&expr.Match{Name: "mark", Rev: 1, Info: &markInfo}}) == nil {
