@@ -86,7 +86,7 @@ func ServesOutside(bpfRoot string) bool {
 // agent and returns nil. It does not begin beside kube-proxy, whose connections it would break.
 func OpenNodePorts(cfg NodePortConfig) (_ *NodePorts, err error) {
 	if cfg.Enabled && !ServesOutside(cfg.Root.Path) && ruleset.HasKubeProxy(context.Background()) {
-		return nil, errors.New("kube-proxy-replacement is full, but the node has rules of kube-proxy; remove kube-proxy, and then run: kube-proxy --cleanup")
+		return nil, errors.New("kube-proxy-replacement is full, but the node has rules of kube-proxy; remove kube-proxy, and then run: kube-proxy --cleanup (with the back end of iptables that it used, nft or legacy)")
 	}
 	cfg.Root.Path, cfg.StateDir = filepath.Join(cfg.Root.Path, outsideDir), filepath.Join(cfg.StateDir, outsideDir)
 	if !cfg.Enabled {

@@ -9,6 +9,7 @@ import (
 	"github.com/google/nftables"
 
 	"github.com/weirnet/weir/internal/linux/nft"
+	"github.com/weirnet/weir/internal/linux/xtables"
 	"github.com/weirnet/weir/pkg/types"
 )
 
@@ -85,12 +86,20 @@ func List(ctx context.Context) (string, error) {
 }
 
 // HasKubeProxy reports whether the node has rules of kube-proxy, in its mode nftables or by
-// iptables-nft. After an error it finds none.
+// either back end of iptables. It finds none in what it cannot read.
 func HasKubeProxy(ctx context.Context) bool {
+	const services = "KUBE-SERVICES"
+	for _, family := range xtables.Families {
+		legacy, _ := family.Read("nat")
+		if _, ok := legacy[services]; ok {
+			return true
+		}
+	}
+
 	var chains []*nftables.Chain
 	_ = nft.With(ctx, func(c nft.Conn) (err error) {
 		chains, err = c.Chains(&nftables.Table{})
 		return err
 	})
-	return slices.ContainsFunc(chains, func(c *nftables.Chain) bool { return c.Table.Name == "kube-proxy" || c.Name == "KUBE-SERVICES" })
+	return slices.ContainsFunc(chains, func(c *nftables.Chain) bool { return c.Table.Name == "kube-proxy" || c.Name == services })
 }
