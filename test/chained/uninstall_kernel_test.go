@@ -22,7 +22,11 @@ import (
 )
 
 func (n *node) cleanUpCommand(flags ...string) *exec.Cmd {
-	cmd := exec.CommandContext(n.t.Context(), box.Binary(n.t, "weir-agent"), slices.Concat([]string{"cleanup"}, n.Record.AgentArgs, flags)...)
+	return n.agentCommand(slices.Concat([]string{"cleanup"}, n.Record.AgentArgs, flags)...)
+}
+
+func (n *node) agentCommand(args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(n.t.Context(), box.Binary(n.t, "weir-agent"), args...)
 	// The command would take a variable of the tests for a setting.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "WEIR_") })
 	return cmd
@@ -92,6 +96,18 @@ func (n *runningNode) openProxied() (streams []stream) {
 	return streams
 }
 
+// requireEnded checks that both ends learn that their connection has ended.
+func requireEnded(t *testing.T, streams []stream) {
+	t.Helper()
+	for _, s := range streams {
+		for _, end := range []net.Conn{s.client, s.server} {
+			require.NoError(t, end.SetDeadline(time.Now().Add(streamPatience)))
+			_, err := io.ReadAll(end)
+			require.NotErrorIs(t, err, os.ErrDeadlineExceeded)
+		}
+	}
+}
+
 // uninstallUnderLoad installs Weir with enforcement, and checks the node after uninstall has run.
 func uninstallUnderLoad(t *testing.T, kind network, uninstall func(n *runningNode, datagrams []stream)) {
 	t.Helper()
@@ -124,12 +140,8 @@ func TestUninstallLeavesNoTraceAndEndsOnlyProxiedConnections(t *testing.T) {
 		out := n.cleanUp()
 		for _, s := range proxied {
 			require.Contains(t, out, "reset: the proxied connection from "+s.client.LocalAddr().String())
-			for _, end := range []net.Conn{s.client, s.server} {
-				require.NoError(t, end.SetDeadline(time.Now().Add(streamPatience)))
-				_, err := io.ReadAll(end)
-				require.NotErrorIs(t, err, os.ErrDeadlineExceeded, "both ends learn that the connection has ended")
-			}
 		}
+		requireEnded(t, proxied)
 	})
 }
 

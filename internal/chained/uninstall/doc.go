@@ -12,6 +12,7 @@
 // # Rules
 //
 // No agent may run. During its hand-over a TCP connection loses the packets of some milliseconds.
+// A kernel without nftables cannot hold packets back, so there a packet in that moment may reset its connection.
 //
 // # After a restart
 //

@@ -3,6 +3,8 @@ package uninstall
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"maps"
 	"net/netip"
 	"slices"
@@ -12,6 +14,7 @@ import (
 	"github.com/weirnet/weir/internal/chained/connections"
 	"github.com/weirnet/weir/internal/chained/svcflows"
 	"github.com/weirnet/weir/internal/conntrack/nfct"
+	"github.com/weirnet/weir/internal/linux/nft"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 )
@@ -32,7 +35,7 @@ type handover struct {
 }
 
 // handOverServices makes netfilter translate the connections that the programs translate, and returns their number.
-func handOverServices(ctx context.Context, m *pinned.Maps) (int, error) {
+func handOverServices(ctx context.Context, m *pinned.Maps, out io.Writer) (int, error) {
 	services := svcflows.Tables{Services: m.Services, Backups: m.Backups}
 	translations, errServices := services.Read()
 	tracked, errTracked := connections.Tracked(m, func(_ nfct.Tuple, f ctmap.Flow) bool { return f.Service })
@@ -42,19 +45,25 @@ func handOverServices(ctx context.Context, m *pinned.Maps) (int, error) {
 	}
 
 	all := planHandovers(translations, tracked, entries)
-	return len(all), nfct.With(func(table nfct.Table) error {
+	var lost []handover
+	err = nfct.With(func(table nfct.Table) error {
 		rest, err := handOverDatagrams(table, services, all)
 		if err != nil {
 			return err
 		}
 
 		for batch := range slices.Chunk(rest, blockedAtOnce) {
-			if err := handOver(ctx, table, services, batch); err != nil {
-				return err
+			if err = handOver(ctx, table, services, batch); err != nil {
+				break
 			}
 		}
-		return nil
+		if errors.Is(err, nft.ErrUnsupported) {
+			_, _ = fmt.Fprintf(out, "warning: %v, so a connection to a Service may break if it sends during its hand-over\n", err)
+			lost, err = handOverUnblocked(table, services, rest)
+		}
+		return err
 	})
+	return len(all) - len(lost), err
 }
 
 func planHandovers(translations map[nfct.Tuple]svcflows.Translation, tracked map[nfct.Tuple]ctmap.Flow, entries []nfct.Entry) []handover {
@@ -105,22 +114,32 @@ func isOpen(f ctmap.Flow) bool {
 // It blocks nothing, because nobody repeats a lost datagram, and a new socket may get the port of any old flow.
 // Only a datagram that comes between the two writes of its own flow goes astray, and that resets nothing.
 func handOverDatagrams(table nfct.Table, services svcflows.Tables, all []handover) (rest []handover, err error) {
+	var datagrams []handover
 	for _, h := range all {
 		isHairpin := h.translated.From.Addr() == h.translated.To.Addr() // which Forget leaves
 		if h.translated.Protocol != unix.IPPROTO_UDP || isHairpin {
 			rest = append(rest, h)
-			continue
+		} else {
+			datagrams = append(datagrams, h)
 		}
+	}
 
-		if table.Put(h.entry) != nil { // a packet of a busy flow has made an entry first
-			rest = append(rest, h)
+	busy, err := handOverUnblocked(table, services, datagrams)
+	return append(rest, busy...), err
+}
+
+// handOverUnblocked moves connections one by one. It returns those for which a packet has made an entry first.
+func handOverUnblocked(table nfct.Table, services svcflows.Tables, all []handover) (busy []handover, err error) {
+	for _, h := range all {
+		if table.Put(h.entry) != nil {
+			busy = append(busy, h)
 			continue
 		}
 		if err := services.Forget([]nfct.Tuple{h.entry.Original}); err != nil {
 			return nil, err
 		}
 	}
-	return rest, nil
+	return busy, nil
 }
 
 // handOver replaces netfilter's entries. The old and the new entry of a connection have the same

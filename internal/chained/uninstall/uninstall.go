@@ -71,7 +71,7 @@ func (n Node) releaseConnections(ctx context.Context) (err error) {
 		return err
 	}
 
-	count, err := handOverServices(ctx, m)
+	count, err := handOverServices(ctx, m, n.Out)
 	if err == nil {
 		_, err = fmt.Fprintf(n.Out, "connections to Services that netfilter now translates: %d\n", count)
 	}
