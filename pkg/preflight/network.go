@@ -87,17 +87,15 @@ func (n Node) packetFilter(ctx context.Context, r *Result) error {
 	for _, rule := range s.Missing {
 		chains, commands = append(chains, rule.Chain.String()), append(commands, rule.Command())
 	}
-	const accept = "start the agent with --accept-forward"
+	accept := "start the agent with --accept-forward"
+	writable := !slices.ContainsFunc(s.Missing, func(m filter.Rule) bool { return !m.Chain.Writable() })
+	if !writable {
+		accept = "accept the pods' packets in the host's firewall"
+	}
 	switch text := "forwarded packets are dropped by " + strings.Join(slices.Compact(chains), " and "); {
 	case len(chains) == 0:
 		r.Seen = "no forward chain drops the packets of pods"
-	case slices.ContainsFunc(s.Missing, func(m filter.Rule) bool { return !m.Chain.Writable() }):
-		if len(n.Pools) == 0 {
-			r.warn(text, "accept the pod network there, unless a rule does; weir status names the commands")
-		} else {
-			r.fail(text, "on the host, run: "+strings.Join(commands, "; "))
-		}
-	case n.AcceptForward:
+	case n.AcceptForward && writable:
 		r.Seen = text + "; the agent adds rules for its pods"
 	case len(n.Pools) == 0:
 		r.warn(text, accept+", unless a rule accepts the pod network")

@@ -74,12 +74,14 @@ func ForwardWith(pools []Pool, accept bool, transit Transit) Step {
 					}
 					r.Note(FilterRules, "%s had no rule that accepts forwarded packets of %s", m.Chain, whose)
 				}
-				if err == nil {
-					return r, nil
+
+				var failure string
+				if err != nil {
+					failure = "the rules of --accept-forward could not be set: " + err.Error()
 				}
-				failure := "the rules of --accept-forward could not be set: " + err.Error()
-				r.Warnings = append(r.Warnings, transit.dropping(code, s, s.Lacking(), failure)...)
-				if len(s.Lacking()) == 0 { // a rule could not be moved or removed
+				lacking := slices.DeleteFunc(s.Lacking(), func(l filter.Rule) bool { return slices.Contains(made, l) })
+				r.Warnings = append(r.Warnings, transit.dropping(code, s, lacking, failure)...)
+				if err != nil && len(lacking) == 0 { // a rule could not be moved or removed
 					r.Warnings = append(r.Warnings, health.Warning{Code: code, Text: failure, Next: "remove the cause; the agent tries again by itself"})
 				}
 				return r, nil
@@ -127,7 +129,7 @@ func (t Transit) dropping(code string, s filter.State, missing []filter.Rule, mo
 		if c.Writable() {
 			next += " (or start the agent with --accept-forward, which keeps these rules)"
 		} else {
-			next += " (on the host, also after each boot; --accept-forward cannot set these rules, because the agent has no " + c.Tool + ")"
+			next += " (on the host, whose firewall must also keep them across boots; --accept-forward cannot set these rules, because the agent has no " + c.Tool + ")"
 		}
 		out = append(out, health.Warning{Code: code, Subject: c.String(), Breaks: breaks, Text: text, Next: next})
 	}

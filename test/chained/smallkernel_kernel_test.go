@@ -159,7 +159,6 @@ func TestWeirComesAndGoesOnAKernelWithoutNftablesAndSocketDestruction(t *testing
 	cleanUp.Stderr = &out
 	n.startOnSmallKernel(cleanUp)
 	require.NoError(t, cleanUp.Wait(), "%s", &out)
-	t.Log(out.String(), status)
 	require.Contains(t, out.String(), "the kernel has no nftables")
 	require.Contains(t, out.String(), "operation not supported")
 

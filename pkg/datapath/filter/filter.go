@@ -206,7 +206,8 @@ func Legacy() bool {
 }
 
 // Keep inserts the missing rules, moves those that stand before kube-proxy's checks, and removes rules of
-// Weir that are no longer needed. It returns the inserted rules, without the moved ones.
+// Weir that are no longer needed. It returns the inserted rules, without the moved ones. It leaves
+// out the chains that are not Writable.
 func Keep(ctx context.Context, s State) ([]Rule, error) {
 	placed := slices.DeleteFunc(slices.Clone(s.Ours), func(r Rule) bool { return r.early() || r.unreached })
 
@@ -214,7 +215,9 @@ func Keep(ctx context.Context, s State) ([]Rule, error) {
 	var failed []Rule
 	var errs []error
 	for _, r := range without(s.Missing, placed) {
-		if err := r.add(ctx); err != nil {
+		if !r.Chain.Writable() {
+			failed = append(failed, r)
+		} else if err := r.add(ctx); err != nil {
 			failed = append(failed, r)
 			errs = append(errs, err)
 		}
