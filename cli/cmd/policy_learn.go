@@ -38,8 +38,8 @@ func (a *app) policyLearn() *cobra.Command {
 		Use:   "learn WORKLOAD",
 		Short: "open one workload for some minutes, and turn its calls into rules",
 		Args:  exactArgs(1),
-		Long: "WORKLOAD is [NAMESPACE/][KIND/]NAME. It may call every pod, node and outside address, except link-local ones. Deny\n" +
-			"rules and the Admin tier still apply. New callers get in only if --from names them.\n" +
+		Long: "WORKLOAD is [NAMESPACE/][KIND/]NAME. It may call every pod, node and outside address, except link-local ones other\n" +
+			"than its name server. Deny rules and the Admin tier still apply. New callers get in only if --from names them.\n" +
 			"The command writes the rules for both ends of each call into --into while it runs. Learning ends when you have applied\n" +
 			"them, at Ctrl-C, or after --duration. The agents keep that deadline even if the command is killed.\n" +
 			"Exit codes: 0 the cluster allows all wanted calls that were seen; 1 it denies one, or no call was seen; 2 an error.\n" +
@@ -157,6 +157,9 @@ func describeOpening(o denials.Opening, deadline time.Time) []string {
 			deadline.Format(time.TimeOnly), o.Workload, o.Selector),
 		"deny rules and the Admin tier still apply; Baseline, HTTP, DNS and TLS rules give way",
 		callers,
+	}
+	if len(o.DNS) > 0 {
+		lines = append(lines, "it may ask the name servers of the record, on port 53: "+strings.Join(o.DNS, ", "))
 	}
 	if o.Engine != "" {
 		lines = append(lines, o.Engine+" still blocks what the NetworkPolicies deny; such a call gets its rule, but passes only once you apply that")

@@ -31,6 +31,7 @@ func TestLivingUnderEnforcement(t *testing.T) {
 	t.Run("the pods of a node that has left are no outside addresses", s.departedPodsStayPods)
 	t.Run("a new application learns its rules", s.newApplicationLearns)
 	t.Run("learning opens no link-local address, and ends at Ctrl-C", s.linkLocalStaysClosed)
+	t.Run("shared rules and learning allow the name servers of the record, but only on port 53", s.recordedNameServersAreShared)
 	t.Run("learning ends when its terminal closes, and fails if a call stays denied", s.deniedCallFailsLearning)
 	t.Run("learning ends at its deadline without the command and the operator", s.deadlineHolds)
 	t.Run("the history outlives the agent and its disk", s.historyOutlivesDisk)

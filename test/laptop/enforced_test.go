@@ -85,7 +85,7 @@ func newEnforced(t *testing.T, env *testutils.Env) *enforced {
 
 	s.db = s.deploy(t, 1, "vault", "db")
 	s.resolver = s.deploy(t, 1, "kube-system", "dns")
-	s.serveZone(t)
+	serveZone(t, s.resolver.Netns, ":53")
 	return s
 }
 
@@ -133,15 +133,15 @@ func (s *enforced) forwardToServer(t *testing.T, node lab.Netns) {
 	})
 }
 
-func (s *enforced) serveZone(t *testing.T) {
+func serveZone(t *testing.T, netns lab.Netns, address string) {
 	server := &dns.Server{Handler: dns.HandlerFunc(func(w dns.ResponseWriter, query *dns.Msg) {
 		name := query.Question[0].Name
 		answer := new(dns.Msg).SetReply(query)
 		answer.Answer = []dns.RR{&dns.A{Hdr: dns.RR_Header{Name: name, Rrtype: dns.TypeA, Class: dns.ClassINET, Ttl: 60}, A: zone[name].AsSlice()}}
 		_ = w.WriteMsg(answer)
 	})}
-	require.NoError(t, s.resolver.Netns.Do(func() (err error) {
-		server.PacketConn, err = net.ListenPacket("udp4", ":53")
+	require.NoError(t, netns.Do(func() (err error) {
+		server.PacketConn, err = net.ListenPacket("udp4", address)
 		return err
 	}))
 
@@ -150,12 +150,16 @@ func (s *enforced) serveZone(t *testing.T) {
 }
 
 func (s *enforced) lookUp(t *testing.T, from *lab.AttachedPod, name string) netip.Addr {
-	require.NoError(t, from.Netns.Do(func() error {
-		client := dns.Client{Timeout: 20 * time.Second}
-		_, _, err := client.Exchange(new(dns.Msg).SetQuestion(name+".", dns.TypeA), s.resolver.Addresses[0].String()+":53")
-		return err
-	}))
+	require.NoError(t, ask(from, s.resolver.Addresses[0], name))
 	return zone[name+"."]
+}
+
+func ask(from *lab.AttachedPod, server netip.Addr, name string) error {
+	return from.Netns.Do(func() error {
+		client := dns.Client{Timeout: 20 * time.Second}
+		_, _, err := client.Exchange(new(dns.Msg).SetQuestion(name+".", dns.TypeA), server.String()+":53")
+		return err
+	})
 }
 
 // jobName is that of the only workload that is a Job, and no Deployment.

@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/offline/nameserver"
 	"github.com/weirnet/weir/internal/offline/placement"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/policy"
@@ -19,6 +20,21 @@ const dnsPort = 53
 
 func isDNS(c *traffic.Connection) bool {
 	return c.Port == dnsPort && c.LastPort == 0 && (c.Protocol == wtypes.ProtoUDP || c.Protocol == wtypes.ProtoTCP)
+}
+
+func (p *planner) findClusterDNS() []nameserver.Server {
+	var passed []*history.Row
+	for _, c := range p.all {
+		if isDNS(c) && c.Passed() {
+			passed = append(passed, &c.Row)
+		}
+	}
+	return nameserver.Find(passed, p.Cluster)
+}
+
+// asksClusterDNS reports whether a call is a query to a link-local name server of the record.
+func (p *planner) asksClusterDNS(d denial) bool {
+	return isDNS(d.Connection) && slices.ContainsFunc(p.clusterDNS, func(s nameserver.Server) bool { return s.Addr == d.Example.ToAddr })
 }
 
 // withBothDNSProtocols adds the other protocol of each connection to a name server. Clients use TCP only for large answers.

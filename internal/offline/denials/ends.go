@@ -117,7 +117,7 @@ func (p *planner) obstacle(d denial, j *explain.Judgement) error {
 		if d.Request.Protocol == "" && history.IsPolicyRule(d.Example.Rule) {
 			return fmt.Errorf(denyRule, d.Example.Rule)
 		}
-	case p.isLearning && learning.IsUnopened(d.Example.ToAddr) && p.wasDeniedLast(d):
+	case p.isLearning && learning.IsUnopened(d.Example.ToAddr) && !p.asksClusterDNS(d) && p.wasDeniedLast(d):
 		return errors.New("learning opens no link-local address; if the workload needs it, write its rule by hand")
 	case isBaseline(j) && p.isLearning:
 	case isBaseline(j):

@@ -38,6 +38,7 @@ func (q Request) newLearner() (*learner, error) {
 		return nil, err
 	}
 	p.isLearning = true
+	p.clusterDNS = p.findClusterDNS()
 
 	chosen, err := p.selectable(p.workload)
 	if err != nil {

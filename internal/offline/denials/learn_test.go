@@ -193,3 +193,18 @@ func TestACallToAPortThatTheServiceLacksGetsNoRule(t *testing.T) {
 	assert.Equal(t, 1, plan.StillDenied)
 	assert.Contains(t, strings.Join(plan.Warnings, "\n"), "the Service shop/api has no such port")
 }
+
+func TestALearnerMayAskOnlyTheLinkLocalNameServerOfTheRecord(t *testing.T) {
+	server, other := outside(), outside()
+	server.IP, other.IP = "169.254.77.53", "169.254.77.54"
+	q := requestFor(t, []string{denyAll}, calledAgo(pod("db"), server, 53, time.Hour), calledAgo(pod("db"), outside(), 53, time.Hour),
+		denied(pod("web"), server, 53), denied(pod("web"), server, 80), denied(pod("web"), other, 53))
+
+	opening, err := q.Opening()
+	require.NoError(t, err)
+	assert.Equal(t, []string{"169.254.77.53"}, opening.DNS)
+
+	plan, calls, _ := learned(t, q)
+	assert.Equal(t, []string{"shop/web -> 169.254.77.53 53/TCP", "shop/web -> 169.254.77.53 53/UDP"}, calls)
+	assert.Regexp(t, `77\.53 80/TCP stays denied.*77\.54 53/TCP stays denied`, fmt.Sprint(plan.Warnings))
+}

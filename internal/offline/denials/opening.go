@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -22,6 +23,7 @@ type Opening struct {
 	Workload history.Workload
 	Selector string   // of its pods, for people
 	Callers  []string // that it admits
+	DNS      []string // the name servers that it may ask besides pods
 	Cut      []string // the other callers that reach it today, only because nothing isolates it
 	Warnings []string
 	Engine   string // another plugin whose NetworkPolicies still apply
@@ -43,6 +45,7 @@ func (q Request) Opening() (Opening, error) {
 		Engine:   q.Engine.Name,
 		specs:    []api.Rule{learnerSpec(pods, l.nameServerPods()), serversSpec(pods), namesSpec()},
 	}
+	l.allowNameServers(&o)
 	if err := l.admitCallers(&o, pods); err != nil {
 		return Opening{}, fmt.Errorf("--from: %w", err)
 	}
@@ -85,18 +88,37 @@ func learnerSpec(pods metav1.LabelSelector, nameServers []metav1.LabelSelector) 
 		block.Except = append(block.Except, p.String())
 	}
 
-	lookups := api.PortRule{
-		Ports: []api.PortProtocol{{Port: "53", Protocol: "UDP"}, {Port: "53", Protocol: "TCP"}},
-		Rules: &api.L7Rules{DNS: []api.FQDNSelector{{MatchPattern: string(types.AnyName)}}},
-	}
-
 	spec := openSpec(pods)
 	spec.EnableDefaultDeny.Ingress = new(true)
 	spec.Egress = []api.EgressRule{
 		{EgressPeers: api.EgressPeers{ToCIDRSet: blocks}},
-		{EgressPeers: api.EgressPeers{ToEndpoints: nameServers}, ToPorts: []api.PortRule{lookups}},
+		lookupsAt(api.EgressPeers{ToEndpoints: nameServers}),
 	}
 	return spec
+}
+
+// lookupsAt allows all queries to some servers. They pass the proxy, so that the calls that follow have names.
+func lookupsAt(servers api.EgressPeers) api.EgressRule {
+	lookups := api.PortRule{
+		Ports: []api.PortProtocol{{Port: "53", Protocol: "UDP"}, {Port: "53", Protocol: "TCP"}},
+		Rules: &api.L7Rules{DNS: []api.FQDNSelector{{MatchPattern: string(types.AnyName)}}},
+	}
+	return api.EgressRule{EgressPeers: servers, ToPorts: []api.PortRule{lookups}}
+}
+
+// allowNameServers lets the learner ask those of the record that are no pods.
+func (l *learner) allowNameServers(o *Opening) {
+	for _, server := range l.clusterDNS {
+		peers := api.EgressPeers{ToEntities: server.Entities}
+		if addr := server.Addr; addr.IsValid() {
+			peers.ToCIDR = []string{netip.PrefixFrom(addr, addr.BitLen()).String()}
+		} else if server.Entities == nil {
+			continue // nameServerPods has it
+		}
+
+		o.DNS = append(o.DNS, server.Name)
+		o.specs[0].Egress = append(o.specs[0].Egress, lookupsAt(peers))
+	}
 }
 
 // nameServerPods selects the namespaces that serve DNS to others. A DNS rule for all pods would let any of them

@@ -93,6 +93,18 @@ func (inv *Inventory) ServiceSelector(service string) map[string]string {
 	return inv.service(service).Spec.Selector
 }
 
+// SelectsNoPod reports whether a Service is known to have a selector that matches no present pod.
+func (inv *Inventory) SelectsNoPod(service string) bool {
+	selector := inv.ServiceSelector(service)
+	if selector == nil {
+		return false
+	}
+
+	namespace, _, _ := strings.Cut(service, "/")
+	matches := kubelabels.SelectorFromValidatedSet(selector).Matches
+	return !slices.ContainsFunc(inv.pods[namespace], func(p presentPod) bool { return matches(kubelabels.Set(p.Labels)) })
+}
+
 // listMembers runs once all objects are read.
 func (inv *Inventory) listMembers() {
 	add := func(namespace string, m Member, spec *corev1.PodSpec) {

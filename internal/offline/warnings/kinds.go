@@ -31,6 +31,7 @@ const (
 	UnseenInit
 	PossibleCall
 	NeedsLookup
+	UnsharedDNS
 	ChangingLabel
 	OneOfASeries
 	EphemeralPort

@@ -27,6 +27,8 @@ type call struct {
 	proto    string // empty: TCP
 	service  string
 	daysAgo  int
+
+	viaService bool // else a Service with a server that is no pod means a cache or a load balancer
 }
 
 func podPeer(name, owner string, podLabels map[string]string) gen.EventPeer {
@@ -72,6 +74,7 @@ func recordOf(whole bool, calls ...call) *history.Record {
 			}
 			if e.Direction == gen.DirectionEgress {
 				e.Destination.Service = c.service
+				e.ViaService = c.viaService
 			}
 
 			row, ok := history.RowOf(&e, func(string) bool { return whole })

@@ -61,7 +61,7 @@ func (m *maker) growWorkload(s subject) error {
 	return m.addRules(s, own)
 }
 
-// growShared adds the scrapes that the earlier shared policies of a namespace lack. Their DNS rule stays as the user has left it.
+// growShared adds the scrapes that the earlier shared policies of a namespace lack.
 func (m *maker) growShared(s subject, shared []*keptPolicy) error {
 	if err := m.dropCovered(&s, shared); err != nil {
 		return err
@@ -76,6 +76,61 @@ func (m *maker) growShared(s subject, shared []*keptPolicy) error {
 	}
 	s.name = taken.take(sharedStem)
 	return m.addRules(s, shared)
+}
+
+// growDNS adds the name servers of the record to the kept policies that have a rule for the usual ones.
+// A limit on its names holds for them too, and a rule that the user has removed stays away.
+func (m *maker) growDNS(namespace string) error {
+	for _, k := range m.growth.find(namespace, func(*keptPolicy) bool { return m.otherDNS != nil }) {
+		i := slices.IndexFunc(k.before.Rules, m.isRuleForKubeDNS)
+		if i < 0 {
+			continue
+		}
+
+		query := flow{from: &end{}, port: dnsPorts[0], seen: &evidence{notes: []string{dnsComment}}}
+		if l7 := k.before.Rules[i].L7; l7 != nil {
+			query.requests = requests{}
+			for _, name := range l7.DNS {
+				query.requests[string(name)] = true
+			}
+		}
+
+		for _, server := range m.otherDNS {
+			if err := m.addNameServer(k, server, query); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (m *maker) isRuleForKubeDNS(r types.Rule) bool {
+	pod := m.identityIn(dnsNamespace, m.kubeDNS().labels)
+	selects := func(p types.Peer) bool { return p.Labels != nil && p.Labels.Matches(pod) }
+	isDNSPort := func(p types.Port) bool { return port{p.Proto, p.Port, p.End}.isDNS() }
+
+	allows := r.Direction == types.Egress && r.Verdict == types.Allow && (r.L7 == nil || r.L7.DNS != nil)
+	return allows && slices.ContainsFunc(r.Peers, selects) && slices.ContainsFunc(r.Ports, isDNSPort)
+}
+
+// addNameServer lets a kept policy allow a query to a server, unless it does so already.
+func (m *maker) addNameServer(k *keptPolicy, server nameServer, query flow) error {
+	query.to = &server.end
+	s := wholeNamespace(k.Namespace, k.Name).with(types.Egress, query)
+
+	policy, err := m.translate(m.quiet().policyOfRules(s, k.Kind == k8s.KindNetworkPolicy))
+	if err != nil {
+		return err
+	}
+	allowed := clauses.Set{Clauses: clausesOf([]*keptPolicy{k}), Pods: m.growth.pods}
+	if len(allowed.Uncovered(clauses.Of(&types.Policy{Rules: policy.Rules}))) == 0 {
+		return nil
+	}
+
+	m.noteNameServer(server)
+	m.appendTo(k, s, types.Egress)
+	k.before.Rules = append(k.before.Rules, policy.Rules...) // so the recorded queries need no rules of their own
+	return nil
 }
 
 // missingLookups returns the DNS flows without which the subject's new toFQDNs rules would open no address.
@@ -104,7 +159,9 @@ func (m *maker) missingLookups(s subject, recorded []flow, selecting []*keptPoli
 		lookups = append(lookups, flow{from: &end{}, to: server, port: p, requests: missing, seen: why})
 	}
 	if m.opts.DNS {
-		add(new(m.nameServers()), dnsPorts[0])
+		for _, server := range m.nameServers() {
+			add(&server, dnsPorts[0])
+		}
 	}
 	for _, f := range recorded {
 		if f.port.isDNS() && !m.coveredByDNS(f) {

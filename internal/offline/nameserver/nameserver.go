@@ -1,0 +1,93 @@
+package nameserver
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/learning"
+	"github.com/weirnet/weir/internal/mesh/podname"
+	"github.com/weirnet/weir/internal/offline/inventory"
+	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/types"
+)
+
+// maxServers keeps a pod that scans the link-local range from filling the policies of all others.
+const maxServers = 4
+
+// Server has an Addr, or Entities, or else it is the pods that Query went to.
+type Server struct {
+	Name     string       // for people
+	Addr     netip.Addr   // link-local, on the node or beyond it
+	Entities []string     // of nodes
+	Query    *history.Row // an example
+}
+
+// IsQuery reports whether a row may show a name server.
+func IsQuery(r *history.Row) bool {
+	client := r.From.Namespace()
+	isDNS := r.Port == 53 && (r.Protocol == types.ProtoUDP || r.Protocol == types.ProtoTCP)
+	return isDNS && !r.Widened() && client != "" && client != metav1.NamespaceSystem
+}
+
+// IsUsual reports whether the rule for the pods kube-dns allows a query. It extends to a node's cache, but only
+// while there are such pods. cluster may be nil.
+func IsUsual(r *history.Row, cluster *inventory.Inventory) bool {
+	if r.AsksDNSCache() {
+		return !cluster.SelectsNoPod(r.Example.Service)
+	}
+	return r.To.Namespace() == metav1.NamespaceSystem && slices.Contains(r.To.Labels, "k8s:k8s-app=kube-dns")
+}
+
+// Find returns the servers of the connections that have passed. Those that the most workloads ask come first.
+func Find(passed []*history.Row, cluster *inventory.Inventory) []Server {
+	servers := map[string]Server{}
+	clients := map[string]map[history.Workload]bool{}
+	for _, r := range passed {
+		s, isServer := serverOf(r)
+		if !isServer || IsUsual(r, cluster) {
+			continue
+		}
+
+		if clients[s.Name] == nil {
+			clients[s.Name] = map[history.Workload]bool{}
+		}
+		clients[s.Name][r.Client()] = true
+		if known, isKnown := servers[s.Name]; !isKnown || r.Example.ToAddr.Less(known.Query.Example.ToAddr) { // the same in any order
+			servers[s.Name] = s
+		}
+	}
+
+	sorted := slices.SortedFunc(maps.Values(servers), func(a, b Server) int {
+		return cmp.Or(cmp.Compare(len(clients[b.Name]), len(clients[a.Name])), cmp.Compare(a.Name, b.Name))
+	})
+	return sorted[:min(len(sorted), maxServers)]
+}
+
+func serverOf(r *history.Row) (s Server, isServer bool) {
+	if !IsQuery(r) || podname.Peer(r.Example.ToPod) != "" {
+		return s, false
+	}
+
+	s.Query = r
+	viaSystem := r.ViaService && strings.HasPrefix(r.Example.Service, metav1.NamespaceSystem+"/")
+	switch namespace := r.To.Namespace(); {
+	case namespace == "" && learning.IsUnopened(r.Example.ToAddr):
+		s.Addr = r.Example.ToAddr
+		s.Name = s.Addr.String()
+	case viaSystem && namespace == metav1.NamespaceSystem:
+		s.Name = r.Server().String()
+	case viaSystem && slices.ContainsFunc(history.NodeEntities, r.To.Is): // its pods have hostNetwork
+		s.Entities = []string{labels.NameHost, labels.NameRemoteNode}
+		s.Name = "the nodes"
+	case r.To.Is(labels.NameHost):
+		s.Entities = []string{labels.NameHost}
+		s.Name = "the pod's own node"
+	}
+	return s, s.Name != ""
+}
