@@ -57,6 +57,7 @@ func (a *app) policyDiff() *cobra.Command {
 			a.progress.step("comparing")
 			o.warn(workspace.InferPods(old, now)...)
 			o.warn(workspace.AddressWarning(now, "", "")...)
+			defer o.warn(workspace.AmbientWarning(now.Path, now.Sketch)...)
 			d, err := ci.Compare(old, now, s.query)
 			if err != nil {
 				return err

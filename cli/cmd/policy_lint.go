@@ -9,6 +9,7 @@ import (
 	"github.com/weirnet/weir/cli/internal/workspace"
 	"github.com/weirnet/weir/internal/offline/gate"
 	"github.com/weirnet/weir/pkg/offline/lint"
+	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
@@ -85,6 +86,7 @@ func (a *app) runLint(in *input, paths []string, format string, ignore []string)
 		return err
 	}
 	var found []lint.Finding
+	var ambient []source.Problem
 	report := lintReport{Findings: []lintFinding{}, Notes: []lintFinding{}, LeftOut: []string{}}
 	for _, s := range sets {
 		side, err := workspace.Open(options, s...)
@@ -100,9 +102,11 @@ func (a *app) runLint(in *input, paths []string, format string, ignore []string)
 			fmt.Fprintf(a.errOut, "%s: %s\n", side.Name(), text)
 		}
 		found = append(found, result.Findings...)
+		ambient = append(ambient, result.Ambient...)
 		report.Policies += result.Policies
 		report.Pods += result.Pods
 	}
+	defer in.warn(ambient...)
 	for _, f := range found {
 		one := lintFinding{Code: f.Code.ID, Name: f.Code.Name, File: f.File, Line: f.Line, Field: f.Field, Reason: f.Reason, Fix: f.Fix}
 		if f.Resource.Name != "" {

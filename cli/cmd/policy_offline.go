@@ -100,6 +100,7 @@ func (a *app) policyExplain() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			defer o.warn(workspace.AmbientWarning(f.Path, f.Sketch)...)
 			cluster, err := f.Cluster()
 			if err != nil {
 				return err

@@ -56,6 +56,7 @@ func (a *app) policyTable() *cobra.Command {
 			if len(f.Sketch.Pods) == 0 {
 				return fmt.Errorf("%s has no pods with a network of their own, so the table would be empty; add workloads or Pod objects (the pods of tests do not count)", f.Path)
 			}
+			defer o.warn(workspace.AmbientWarning(f.Path, f.Sketch)...)
 			a.progress.step("judging")
 			cluster, err := f.Cluster()
 			if err != nil {

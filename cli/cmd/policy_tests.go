@@ -37,6 +37,8 @@ type testRun struct {
 	report   testfile.Report
 	results  testResults
 	cases    bool // a file of policy cases was among the paths
+
+	ambient []source.Problem // printed after the results
 }
 
 // testResults is the answer as JSON.
@@ -109,6 +111,7 @@ func (a *app) runTests(ctx context.Context, r *testRun, paths []string) (err err
 			return errors.Join(err, a.writeReport(r.junit, r.report.JUnit), a.writeReport(r.tap, r.report.TAP))
 		}
 	}
+	defer r.warn(r.ambient...)
 	r.results.Passed, r.results.Failed = r.report.Count()
 	err = errors.Join(a.writeReport(r.junit, r.report.JUnit), a.writeReport(r.tap, r.report.TAP))
 	if err == nil && r.junit != "-" && r.tap != "-" {
@@ -149,6 +152,7 @@ func (r *testRun) path(ctx context.Context, path string) error {
 		return err
 	}
 	r.warn(workspace.AddressWarning(f, "", "")...)
+	r.ambient = append(r.ambient, workspace.AmbientWarning(f.Path, f.Sketch)...)
 	if len(f.Tests)+len(f.Broken) == 0 {
 		return fmt.Errorf("%s holds no test; write one of kind PolicyTest (weir policy test --help has an example), or, if the tests are elsewhere, run: weir policy test TESTS --context app=%[1]s", path)
 	}

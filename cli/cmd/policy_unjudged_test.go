@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/internal/ci"
@@ -415,4 +416,22 @@ func TestANewRuleOfAMeshInAPlainFolderStopsNothing(t *testing.T) {
 	inRepository(t, "base/a.yaml", webAndDB, "head/a.yaml", webAndDB, "head/mesh.yaml", rule)
 	policySays(t, "ci base head --fail-on-diff any", exitOK, "AuthorizationPolicy web is new, and the rules of a service mesh are not judged")
 	policySays(t, "validate head", exitOK, "an agent refuses a file that has one")
+}
+
+func TestOfflineCommandsSayThatTheyDoNotJudgeTheAmbientTunnel(t *testing.T) {
+	const (
+		namespace = "{apiVersion: v1, kind: Namespace, metadata: {name: default, labels: {istio.io/dataplane-mode: ambient}}}"
+		pod       = "{apiVersion: v1, kind: Pod, metadata: {name: single, labels: {istio.io/dataplane-mode: ambient}}}"
+		test      = "{apiVersion: weir.net/v1, kind: PolicyTest, metadata: {name: t}, expect: [{from: web, to: db, port: 80, verdict: allow}]}"
+		warning   = "the tunnel of Istio's ambient mode in default is not judged"
+	)
+	for _, command := range []string{"explain -f app web db 80", "test app", "lint app", "table app", "diff app app", "ci app app"} {
+		for _, object := range []string{namespace, pod} {
+			inRepository(t, "app/pods.yaml", webAndDB, "app/a_test.yaml", test, "app/mesh.yaml", strings.Replace(object, "ambient", "none", 1))
+			assert.NotContains(t, policySays(t, command, exitOK), "Istio")
+
+			write(t, "app/mesh.yaml", object)
+			assert.Equal(t, 1, strings.Count(policySays(t, command, exitOK), warning), command)
+		}
+	}
 }

@@ -93,7 +93,7 @@ func (r *run) compare(context.Context) (Step, error) {
 	return Step{
 		Result:  resultOf(r.failsOn(d)),
 		Summary: render.DiffHeadline(d),
-		Remarks: notesOf(slices.Concat(madeUp, peering.Warnings(r.head))),
+		Remarks: notesOf(slices.Concat(madeUp, peering.Warnings(r.head), workspace.AmbientWarning(r.sides.Head.Name(), r.head.Sketch))),
 		Diff:    &d,
 	}, nil
 }

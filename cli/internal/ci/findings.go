@@ -21,7 +21,8 @@ import (
 // LintResult is what lint finds in one side.
 type LintResult struct {
 	Findings       []lint.Finding
-	LeftOut        []string // checks that were skipped, in words
+	LeftOut        []string         // checks that were skipped, in words
+	Ambient        []source.Problem // see workspace.AmbientWarning
 	Policies, Pods int
 }
 
@@ -41,7 +42,8 @@ func Lint(side *workspace.Side, ignore []string) (LintResult, error) {
 	side.Warn(workspace.Warnings(snap.Gaps)...)
 
 	options := k8s.Options{ClusterName: clusterName, References: snap.References, IngressPods: side.IngressPods()}
-	world := lintWorld(snap, clusterName)
+	sketch := folder.Sketch(snap, clusterName)
+	world := lintWorld(snap, sketch)
 	world.Engine = side.Engine()
 	if world.Mesh, err = side.Mesh(snap); err != nil {
 		return LintResult{}, err
@@ -63,7 +65,13 @@ func Lint(side *workspace.Side, ignore []string) (LintResult, error) {
 		ignore = append(ignore, "WL309") // it sums up shadowed rules
 	}
 	found = slices.DeleteFunc(withoutRepeats(found), func(f lint.Finding) bool { return slices.Contains(ignore, f.Code.ID) })
-	return LintResult{Findings: found, LeftOut: leftOut, Policies: len(snap.Objects), Pods: len(snap.Pods)}, nil
+	return LintResult{
+		Findings: found,
+		LeftOut:  leftOut,
+		Ambient:  workspace.AmbientWarning(side.Name(), sketch),
+		Policies: len(snap.Objects),
+		Pods:     len(snap.Pods),
+	}, nil
 }
 
 // readerFindings turns gaps and problems into findings. Of the warnings, it takes only those
@@ -113,8 +121,7 @@ func withoutRepeats(found []lint.Finding) []lint.Finding {
 }
 
 // lintWorld turns a snapshot into the pods, namespaces and nodes that lint knows.
-func lintWorld(snap *filesource.Snapshot, cluster string) lint.World {
-	sketch := folder.Sketch(snap, cluster)
+func lintWorld(snap *filesource.Snapshot, sketch simulate.Sketch) lint.World {
 	announces := slices.ContainsFunc(snap.Skipped, func(k filesource.Skipped) bool { return k.Kind == "CiliumL2AnnouncementPolicy" })
 	failsOver := slices.ContainsFunc(sketch.Policies, func(p *types.Policy) bool {
 		return p.Gateway != nil && p.Gateway.Failover != egress.FailoverNone
