@@ -28,7 +28,7 @@ var (
 	ExceptIsNoDeny    = Code{"WL111", "except-is-no-deny", "Another rule allows addresses that an except leaves out."}
 	NothingLeft       = Code{"WL112", "nothing-left", "The excepts of a block cover all of it."}
 	Contradiction     = Code{"WL113", "contradiction", "A selector contradicts itself and matches nothing."}
-	HostBits          = Code{"WL114", "host-bits", "An address block has host bits set beyond its prefix length; they are ignored."}
+	HostBits          = Code{"WL114", "host-bits", "An address block has host bits set. Weir ignores them, but Kubernetes 1.36 refuses such an ipBlock."}
 	MisleadingForm    = Code{"WL115", "misleading-form", "A cilium.io policy has a form that does not mean what it seems to, such as a null, an empty list of ports or of requests, or an octal port."}
 	EntityIngress     = Code{"WL116", "entity-ingress", "The entity ingress stands for Cilium's own gateway, so it matches no traffic in Weir without the setting ingress-pods."}
 	BlockOfPods       = Code{"WL117", "block-of-pods", "An ipBlock for the whole internet also matches the pods of the cluster; in Cilium it does not."}

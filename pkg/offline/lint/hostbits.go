@@ -84,7 +84,10 @@ func (l *linter) block(p part, path, cidr string, except []string) {
 func (l *linter) behind(p part, path, cidr string) {
 	if c, err := netip.ParsePrefix(cidr); err == nil && c != c.Masked() {
 		one := netip.PrefixFrom(c.Addr(), c.Addr().BitLen())
-		l.report(p, HostBits, path, fmt.Sprintf("write %s, or %s if you mean the single address", c.Masked(), one),
-			"%s has host bits set, which are ignored, so it matches all of %s", cidr, c.Masked())
+		format := "%s has host bits set, which are ignored, so it matches all of %s"
+		if _, isBuiltIn := p.spec.(*networkingv1.NetworkPolicySpec); isBuiltIn { // the server does not check the CIDRs of other kinds
+			format = "%s has host bits set, so Kubernetes 1.36 and later refuse it in a new policy; elsewhere it matches all of %s"
+		}
+		l.report(p, HostBits, path, fmt.Sprintf("write %s, or %s if you mean the single address", c.Masked(), one), format, cidr, c.Masked())
 	}
 }

@@ -2,6 +2,7 @@ package lint
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -114,6 +115,7 @@ func TestN61BitsBehindTheLengthOfABlockAreTold(t *testing.T) {
 			require.Equal(t, "WL114", codes(found))
 			require.Equal(t, tt.field, found[0].Field)
 			require.Contains(t, found[0].Fix, tt.fix)
+			require.Equal(t, strings.Contains(tt.field, "ipBlock"), strings.Contains(found[0].Reason, "1.36 and later refuse it"))
 		})
 	}
 }
