@@ -59,7 +59,7 @@ func (a *app) checkConnectivity() *cobra.Command {
 		Long: "Starts two pods on each node with an agent, in a namespace that it deletes afterwards. They try TCP to the pods of up to 20\n" +
 			"nodes, to a Service, and to a port that a policy denies. For each wrong result, the command prints where the connection ended.\n" +
 			"It uses the cluster of the kubeconfig, and needs the rights to create a namespace with pods, and to exec into these and into\n" +
-			"the agents' pods. Exit code 1 if a result is wrong, or a node could not be tried.",
+			"the agents' pods. It copies their pull secrets into that namespace. Exit code 1 if a result is wrong, or a node could not be tried.",
 		Example: "  weir check connectivity   # (needs a cluster)",
 		RunE: func(c *cobra.Command, _ []string) error {
 			cells, unfinished := connectivity.Check(c.Context(), cluster, wait)

@@ -47,6 +47,7 @@ type run struct {
 	nodes            []string                 // that have an agent, sorted
 	agents           map[string]remote.Object // by node, like the next two
 	clients, servers map[string]remote.Object // that run
+	uncopied         error                    // why a pull secret is missing
 }
 
 // Check waits for its pods for at most patience. It may return cells together with an error.
@@ -71,7 +72,9 @@ func Check(ctx context.Context, c remote.Cluster, patience time.Duration) (cells
 		}
 	}()
 	r.nodes = slices.Sorted(maps.Keys(r.agents))
-	if err := c.Calls().Create(ctx, r.namespace, objects(r.nodes, r.agents)); err != nil {
+	var pullSecrets []string
+	pullSecrets, r.uncopied = r.copyPullSecrets(ctx)
+	if err := c.Calls().Create(ctx, r.namespace, objects(r.nodes, r.agents, pullSecrets)); err != nil {
 		return nil, fmt.Errorf("create the pods of the check: %w", err)
 	}
 	if err := r.awaitPods(ctx, patience); err != nil {
@@ -115,7 +118,11 @@ func (r *run) untried(ctx context.Context, nodes []remote.Object) (out []Cell) {
 			}
 			// The events go with the namespace. Without them the problem is still told.
 			why, _ := r.Calls().LastWarning(ctx, r.namespace, fmt.Sprintf("%s-%d", role, i))
-			out = append(out, Cell{From: node, To: node, Problem: fmt.Sprintf("the %s pod does not run: %s", role, cmp.Or(why, "see kubectl describe node "+node))})
+			why = cmp.Or(why, "see kubectl describe node "+node)
+			if r.uncopied != nil {
+				why += fmt.Sprintf("; it may need a pull secret: %v", r.uncopied)
+			}
+			out = append(out, Cell{From: node, To: node, Problem: fmt.Sprintf("the %s pod does not run: %s", role, why)})
 		}
 	}
 	return out

@@ -14,8 +14,9 @@
 //
 // # Rules
 //
-// The pods use the agents' image and no privileges. They are in a new namespace, which Check deletes also after a
-// failure. A client tries the servers of at most 20 nodes, so the work grows with the nodes and not with their square.
+// The pods use the agents' image and pull secrets, and no privileges. They are in a new namespace, which Check deletes
+// also after a failure. A client tries the servers of at most 20 nodes, so the work grows with the nodes and not
+// with their square.
 //
 // # Try it
 //

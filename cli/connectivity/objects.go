@@ -15,7 +15,7 @@ const (
 )
 
 // objects returns the YAML of all that a check creates in its namespace. The policy comes before the pods.
-func objects(nodes []string, agents map[string]remote.Object) string {
+func objects(nodes []string, agents map[string]remote.Object, pullSecrets []string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, `{apiVersion: v1, kind: ServiceAccount, metadata: {name: check}, automountServiceAccountToken: false}
 ---
@@ -24,6 +24,11 @@ func objects(nodes []string, agents map[string]remote.Object) string {
 ---
 {apiVersion: v1, kind: Service, metadata: {name: servers}, spec: {ipFamilyPolicy: PreferDualStack, selector: {role: server}, ports: [{port: %[2]d}]}}
 `, openPort, servicePort)
+	var references []string
+	for _, name := range pullSecrets {
+		references = append(references, fmt.Sprintf("{name: %q}", name))
+	}
+
 	const end = "trap exit TERM; sleep 3600 & wait"
 	scripts := map[string]string{"client": end, "server": fmt.Sprintf("for port in %d %d %d; do httpd -p $port -h /bin; done; %s", deniedPort, servicePort, openPort, end)}
 	for i, node := range nodes {
@@ -32,9 +37,9 @@ func objects(nodes []string, agents map[string]remote.Object) string {
 {apiVersion: v1, kind: Pod, metadata: {name: %s-%d, labels: {role: %[1]s}},
   spec: {nodeName: %[3]q, serviceAccountName: check, restartPolicy: Never, terminationGracePeriodSeconds: 1, tolerations: [{operator: Exists}],
     securityContext: {runAsNonRoot: true, runAsUser: 65534, seccompProfile: {type: RuntimeDefault}},
-    containers: [{name: check, image: %q, imagePullPolicy: IfNotPresent, command: [sh, -ec, %q],
+    imagePullSecrets: [%s], containers: [{name: check, image: %q, imagePullPolicy: IfNotPresent, command: [sh, -ec, %q],
       securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}}]}}
-`, role, i, node, agents[node].Spec.Containers[0].Image, scripts[role])
+`, role, i, node, strings.Join(references, ", "), agents[node].Spec.Containers[0].Image, scripts[role])
 		}
 	}
 	return b.String()

@@ -105,6 +105,13 @@ func (s *scene) startMonitor(t *testing.T) (ended func() string) {
 
 // No kubelet starts the pods, so the check can try nothing. test/kube runs all of it.
 func (s *scene) checkWithoutKubectl(t *testing.T) {
-	s.run(t, 1, "PATH= bin/weir check connectivity --agent-namespace network --wait 0", "n2 .*the server pod does not run: see kubectl describe node n2")
+	const check = "PATH= bin/weir check connectivity --agent-namespace network --wait 0"
+	s.run(t, 1, check, "n2 .*the server pod does not run: see kubectl describe node n2; .*the Secret network/login does not exist")
 	s.run(t, 0, "kubectl get pods,namespaces -A", "weir-check-.* pod/client-1 ", "namespace/weir-check-.* Terminating")
+
+	s.run(t, 0, "kubectl -n network create secret docker-registry login --docker-server=registry.test --docker-username=u --docker-password=p")
+	s.run(t, 1, check, "describe node n2\n")
+	s.run(t, 0, `namespace=$(kubectl get secrets -A --no-headers -o custom-columns=:metadata.namespace | grep weir-check)
+		kubectl -n $namespace get pods -o jsonpath='{..imagePullSecrets[*].name}{"\n"}'
+		kubectl -n $namespace get secret login -o jsonpath='{.data.*}' | base64 -d`, `^login login login login\n.*registry\.test`)
 }

@@ -100,7 +100,7 @@ func (s *scene) create(t testing.TB, path, object string) {
 // addPod adds a ready pod of Weir.
 func (s *scene) addPod(t testing.TB, name, label, node string) {
 	s.create(t, "namespaces/network/pods", fmt.Sprintf(`{metadata: {name: %s, labels: {app.kubernetes.io/name: %s}},
-  spec: {nodeName: %s, hostNetwork: true, containers: [{name: agent, image: weir}]}}`, name, label, node))
+  spec: {nodeName: %s, hostNetwork: true, imagePullSecrets: [{name: login}], containers: [{name: agent, image: weir}]}}`, name, label, node))
 	code, text := s.server.Do("PATCH", "/api/v1/namespaces/network/pods/"+name+"/status", `{"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}`)
 	require.Equal(t, http.StatusOK, code, text)
 }
