@@ -9,7 +9,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 
-	"github.com/weirnet/weir/internal/mesh/servicemark"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/workload"
 )
@@ -111,7 +110,7 @@ func endpointOf(e discoveryv1.Endpoint, namespace string, a netip.Addr) workload
 	} else if orZero(c.Terminating) && (c.Serving == nil || *c.Serving) {
 		out.Condition = workload.Terminating
 	}
-	if ref := orZero(e.TargetRef); ref.Kind == "Pod" || ref.Kind == servicemark.PeerPod {
+	if ref := orZero(e.TargetRef); ref.Kind == "Pod" {
 		out.Pod = workload.PodKey(cmp.Or(ref.Namespace, namespace), ref.Name)
 	}
 	for _, z := range orZero(e.Hints).ForZones {

@@ -47,9 +47,9 @@ func (h *Handlers) GetService(_ context.Context, r gen.GetServiceRequestObject) 
 func (h *Handlers) serviceModel(s loadbalancer.Service) gen.Service {
 	out := gen.Service{Namespace: s.Namespace, Name: s.Name, AffinitySeconds: s.AffinitySeconds, Forwarding: s.Forwarding, Note: s.Note, Notices: s.Notices, Problems: s.Problems}
 	for _, f := range s.Frontends {
-		front := gen.ServiceFrontend{Name: f.Name, Address: f.Addr.String(), Proto: f.Proto.String(), Kind: f.Kind.String(), Backends: backendModels(f.Backends)}
+		front := gen.ServiceFrontend{Name: f.Name, Address: f.Addr.String(), Proto: f.Proto.String(), Kind: f.Kind.String(), Backends: h.backendModels(f.Backends)}
 		if f.Outside != nil && f.Outside.LocalOnly {
-			front.OutsideBackends = backendModels(f.Outside.Backends)
+			front.OutsideBackends = h.backendModels(f.Outside.Backends)
 		}
 		out.Frontends = append(out.Frontends, front)
 	}
@@ -70,8 +70,11 @@ func (h *Handlers) serviceModel(s loadbalancer.Service) gen.Service {
 	return out
 }
 
-func backendModels(backends loadbalancer.Backends) (out []gen.ServiceBackend) {
+func (h *Handlers) backendModels(backends loadbalancer.Backends) (out []gen.ServiceBackend) {
 	for _, b := range backends {
+		if b.Pod == "" && h.src.PeerPod != nil {
+			b.Pod = h.src.PeerPod(b.Addr.Addr())
+		}
 		out = append(out, gen.ServiceBackend{Address: b.Addr.String(), Pod: b.Pod, Unused: b.Unused})
 	}
 	return out

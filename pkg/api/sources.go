@@ -36,6 +36,7 @@ type Sources struct {
 	IPs        ipSource
 	Services   func() (list []loadbalancer.Service, ready bool)
 	Withheld   func(netip.Addr) string // why an address in the Announcements of Services has no route
+	PeerPod    func(netip.Addr) string // names a backend of another cluster, or returns ""; may be nil
 	Speaker    *announce.Speaker       // nil: the node has none
 	Names      func(context.Context) (fqdn.View, error)
 	CleanNames func(context.Context, types.NameMatch) (addresses int, err error)

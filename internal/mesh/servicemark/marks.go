@@ -25,10 +25,6 @@ const (
 	DoubtsAnnotation = "weir.net/doubts"
 	// WithheldAnnotation lists, with commas, the hostnames that a peer's backends do not get because another cluster had them.
 	WithheldAnnotation = "weir.net/withheld-hostnames"
-
-	// PeerPod is the kind in the targetRef of a peer's backend, whose name is POD@PEER. With the kind Pod,
-	// other controllers would take a local pod of the same name for the backend.
-	PeerPod = "PeerPod"
 )
 
 // Listed returns the items of an annotation with commas.

@@ -126,7 +126,8 @@ func (p *Peer) copyEndpoints(to, from *discoveryv1.EndpointSlice) (first error) 
 			e.Conditions.Ready = new(true)
 		}
 
-		// The names of nodes are left out, because a local node may have the same one.
+		// The names of the node and the pod are left out, because a local one may have the same.
+		// A targetRef of another kind would not do, because Linkerd skips such an endpoint.
 		out := discoveryv1.Endpoint{
 			Addresses:  []string{addr.String()},
 			Conditions: conditionsOf(e.Conditions),
@@ -135,12 +136,6 @@ func (p *Peer) copyEndpoints(to, from *discoveryv1.EndpointSlice) (first error) 
 		}
 		if zones := valueOf(e.Hints).ForZones; len(zones) > 0 {
 			out.Hints = &discoveryv1.EndpointHints{ForZones: zones}
-		}
-		switch ref := valueOf(e.TargetRef); ref.Kind {
-		case "Pod":
-			out.TargetRef = &corev1.ObjectReference{Kind: servicemark.PeerPod, Namespace: ref.Namespace, Name: meshapi.Qualify(ref.Name, p.name())}
-		case servicemark.PeerPod:
-			out.TargetRef = e.TargetRef
 		}
 		to.Endpoints = append(to.Endpoints, out)
 	}

@@ -273,7 +273,6 @@ func TestACopyNamesNoLocalNodeOrPod(t *testing.T) {
 		Addresses:  []string{"10.2.0.5"},
 		Conditions: discoveryv1.EndpointConditions{Ready: new(true), Serving: new(true), Terminating: new(false)},
 		Hints:      &discoveryv1.EndpointHints{ForZones: zones},
-		TargetRef:  &corev1.ObjectReference{Kind: "PeerPod", Namespace: "shop", Name: "db-0@west"},
 	}}, got.Endpoints)
 	require.Equal(t, map[string]string{
 		"kubernetes.io/service-name":             "api",

@@ -53,6 +53,7 @@ func assertReleasedPlan(t *testing.T, f formats.Fixture, view meshapi.View) {
 
 	released := releasedLocal(f)
 	moveStandbyToAnnotations(released.Slices)
+	dropNamesOfPeerPods(released.Slices)
 	require.True(t, slices.ContainsFunc(released.Slices, func(s *discoveryv1.EndpointSlice) bool { return s.Annotations["weir.net/standby"] != "" }))
 	assertPlanned(t, released.Slices, append(global.Slices, set.Slices...), func(s *discoveryv1.EndpointSlice) any { return []any{s.Ports, s.Endpoints} })
 	assertPlanned(t, released.Services, set.Services, func(s *corev1.Service) any { return s.Spec.Ports })
@@ -70,6 +71,17 @@ func moveStandbyToAnnotations(all []*discoveryv1.EndpointSlice) {
 			}
 		}
 		annotate(s, "weir.net/standby", waiting)
+	}
+}
+
+// dropNamesOfPeerPods removes the targetRef that releases up to 0.6.0 gave a peer's backends.
+func dropNamesOfPeerPods(all []*discoveryv1.EndpointSlice) {
+	for _, s := range all {
+		for i, e := range s.Endpoints {
+			if valueOf(e.TargetRef).Kind == "PeerPod" {
+				s.Endpoints[i].TargetRef = nil
+			}
+		}
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/weirnet/weir/internal/egress/router"
 	"github.com/weirnet/weir/internal/encryption"
 	"github.com/weirnet/weir/internal/history/opendenials"
+	"github.com/weirnet/weir/internal/mesh/podname"
 	"github.com/weirnet/weir/internal/service/announce"
 	"github.com/weirnet/weir/pkg/api"
 	"github.com/weirnet/weir/pkg/cluster"
@@ -120,6 +121,14 @@ func (m asked) handsOver(at workload.Frontend) (direct, oneLink bool) {
 	})
 }
 
+// peerPodAt names the pod of another cluster that has an address. The copies of EndpointSlices do not.
+func (m asked) peerPodAt(addr netip.Addr) string {
+	if pod := node.PodOf(m.Tables, m.Addresses.Lookup(addr)); pod != nil && podname.Peer(pod.Name) != "" {
+		return pod.Key()
+	}
+	return ""
+}
+
 func (c Config) newHandlers(m asked, explainer why.Explainer, denials *opendenials.Tracker) handlers {
 	pods, predicting := explainer.Pods, explainer
 	predicting.SourceStates = m.Source.Sources
@@ -151,6 +160,7 @@ func (c Config) newHandlers(m asked, explainer why.Explainer, denials *opendenia
 			IPs:        api.Addresses{IPCache: m.Addresses, Identities: m.Identities},
 			Services:   m.Balancer.List,
 			Withheld:   m.Announcer.Explainer(),
+			PeerPod:    m.peerPodAt,
 			Speaker:    m.Speaker,
 			IPAM:       leases,
 			Names:      m.Names.View,
