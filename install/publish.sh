@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # publish.sh REGISTRY VERSION FOLDER pushes the image of the release in FOLDER to REGISTRY/weir, and then a chart that names
-# it to REGISTRY/charts/weir. "make publish" calls it. It needs no daemon, and takes credentials from Docker's config.json,
+# it to REGISTRY/charts/weir, or to REGISTRY/weir-chart if the registry refuses that path, as Docker Hub does.
+# "make publish" calls it. It needs no daemon, and takes credentials from Docker's config.json,
 # or from REGISTRY_USER and REGISTRY_PASSWORD. PLAIN_HTTP=1 is for a registry without TLS.
 set -euo pipefail
 registry=${1%/} version=${2#v} files=$(realpath -m "$3")
@@ -21,11 +22,26 @@ tar -xf "$image" -C "$work/image"
 tar -xf "$files/weir-$version.tgz" -C "$work"
 # The tag follows the chart's version. A digest would stay through "helm upgrade --reuse-values".
 sed -i "s|^  repository: localhost/weir.*|  repository: $registry/weir|" "$work/weir/values.yaml"
-"$helm" package "$work/weir" --destination "$work" >/dev/null
 
-if ! timeout 30m "$crane" push ${PLAIN_HTTP:+--insecure} "$work/image" "$registry/weir:$version" ||
-	! timeout 5m "$helm" push ${PLAIN_HTTP:+--plain-http} "$work/weir-$version.tgz" "oci://$registry/charts"; then
-	echo "the chart was not published; check the registry's name, REGISTRY_USER and REGISTRY_PASSWORD, or PLAIN_HTTP=1, and run this again" >&2
+# push_chart pushes it to $chart. Helm takes the last part of that path from the chart's name.
+push_chart() {
+	sed -i "s|^name: .*|name: ${chart##*/}|" "$work/weir/Chart.yaml"
+	"$helm" package "$work/weir" --destination "$work" >/dev/null &&
+		timeout 5m "$helm" push ${PLAIN_HTTP:+--plain-http} "$work/${chart##*/}-$version.tgz" "oci://${chart%/*}"
+}
+
+fail() {
+	echo "the $1 was not published; check the registry's name, REGISTRY_USER and REGISTRY_PASSWORD, or PLAIN_HTTP=1, and run this again" >&2
+	echo "a registry such as ECR needs the repositories $registry/weir and $registry/charts/weir beforehand" >&2
 	exit 1
+}
+
+timeout 30m "$crane" push ${PLAIN_HTTP:+--insecure} "$work/image" "$registry/weir:$version" || fail image
+
+chart=$registry/charts/weir
+if ! push_chart; then
+	chart=$registry/weir-chart
+	echo "trying $chart instead, because some registries have no nested paths" >&2
+	push_chart || fail chart
 fi
-echo "install it with: helm install weir oci://$registry/charts/weir --version $version -n kube-system${PLAIN_HTTP:+ --plain-http}"
+echo "install it with: helm install weir oci://$chart --version $version -n kube-system${PLAIN_HTTP:+ --plain-http}"
