@@ -1,5 +1,20 @@
 # These values follow the documentation of Talos, and are tested only on an imitation of it. See docs/kubernetes.md.
-# Set cluster.network.cni.name: none and cluster.proxy.disabled: true in the machine configuration.
+#
+# The machine configuration must turn Flannel and kube-proxy off. If Talos 1.14 or later generates it, give this patch
+# to "talosctl gen config --config-patch-control-plane @FILE". A worker's configuration has neither document.
+#
+#   apiVersion: v1alpha1
+#   kind: KubeFlannelCNIConfig
+#   $patch: delete
+#   ---
+#   apiVersion: v1alpha1
+#   kind: KubeProxyConfig
+#   enabled: false
+#
+# A configuration of an earlier version lacks these documents, also after an upgrade. Give it this patch instead:
+#
+#   cluster: {network: {cni: {name: none}}, proxy: {disabled: true}}
+
 kubeProxy: false
 apiServer: {host: 127.0.0.1, port: 7445} # KubePrism, on each node
 routing: vxlan # as with Flannel, so the network need not carry the addresses of pods
