@@ -7,12 +7,11 @@ import (
 	"slices"
 	"strings"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/learning"
 	"github.com/weirnet/weir/internal/mesh/podname"
 	"github.com/weirnet/weir/internal/offline/inventory"
+	"github.com/weirnet/weir/internal/service/standin"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/types"
 )
@@ -31,8 +30,8 @@ type Server struct {
 // IsQuery reports whether a row may show a name server.
 func IsQuery(r *history.Row) bool {
 	client := r.From.Namespace()
-	isDNS := r.Port == 53 && (r.Protocol == types.ProtoUDP || r.Protocol == types.ProtoTCP)
-	return isDNS && !r.Widened() && client != "" && client != metav1.NamespaceSystem
+	isDNS := r.Port == standin.DNSPort && (r.Protocol == types.ProtoUDP || r.Protocol == types.ProtoTCP)
+	return isDNS && !r.Widened() && client != "" && client != standin.DNSNamespace
 }
 
 // IsUsual reports whether the rule for the pods kube-dns allows a query. It extends to a node's cache, but only
@@ -41,7 +40,7 @@ func IsUsual(r *history.Row, cluster *inventory.Inventory) bool {
 	if r.AsksDNSCache() {
 		return !cluster.SelectsNoPod(r.Example.Service)
 	}
-	return r.To.Namespace() == metav1.NamespaceSystem && slices.Contains(r.To.Labels, "k8s:k8s-app=kube-dns")
+	return r.To.Namespace() == standin.DNSNamespace && slices.Contains(r.To.Labels, "k8s:k8s-app=kube-dns")
 }
 
 // Find returns the servers of the connections that have passed. Those that the most workloads ask come first.
@@ -75,12 +74,12 @@ func serverOf(r *history.Row) (s Server, isServer bool) {
 	}
 
 	s.Query = r
-	viaSystem := r.ViaService && strings.HasPrefix(r.Example.Service, metav1.NamespaceSystem+"/")
+	viaSystem := r.ViaService && strings.HasPrefix(r.Example.Service, standin.DNSNamespace+"/")
 	switch namespace := r.To.Namespace(); {
 	case namespace == "" && learning.IsUnopened(r.Example.ToAddr):
 		s.Addr = r.Example.ToAddr
 		s.Name = s.Addr.String()
-	case viaSystem && namespace == metav1.NamespaceSystem:
+	case viaSystem && namespace == standin.DNSNamespace:
 		s.Name = r.Server().String()
 	case viaSystem && slices.ContainsFunc(history.NodeEntities, r.To.Is): // its pods have hostNetwork
 		s.Entities = []string{labels.NameHost, labels.NameRemoteNode}
