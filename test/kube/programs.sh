@@ -217,7 +217,7 @@ if [ -z "$newest" ] && installed micromamba; then
 else
 	installed etcd etcdctl || cached etcd "$(cat /etc/os-release)"
 	commands=(kube-apiserver kube-controller-manager kubectl kube-proxy)
-	[ "${1:-}" != node ] || commands+=(kube-scheduler kubelet kubeadm)
+	[[ ${1:-} != node && -z $newest ]] || commands+=(kube-scheduler kubelet kubeadm)
 	if [ -n "$newest" ] || ! installed "${commands[@]}"; then
 		cached from_module "${commands[*]} $(cat upstream/go.sum)"
 	fi
