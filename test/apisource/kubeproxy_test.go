@@ -3,7 +3,6 @@ package apisource
 import (
 	"fmt"
 	"net/netip"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"time"
@@ -27,9 +26,7 @@ func (c *cluster) kubeProxy() {
 	c.nodePort(toNear, "Cluster", "n1", near)
 	c.nodePort(toFar, "Cluster", "n2", far)
 	c.nodePort(toNearLocal, "Local", "n1", near)
-	// Its default size of the conntrack table would hold for the whole machine.
-	proxy := apiserver.Run(c.t, exec.Command("nsenter", fmt.Sprint("--net=", c.n1.Node()), apiserver.Program("kube-proxy"), "--kubeconfig="+c.api.Admin,
-		"--hostname-override=n1", "--proxy-mode=nftables", "--conntrack-max-per-core=0"), filepath.Join(c.t.TempDir(), "kube-proxy.log"))
+	proxy := apiserver.Run(c.t, c.api.KubeProxy(string(c.n1.Node()), "n1", apiserver.IPTables), filepath.Join(c.t.TempDir(), "kube-proxy.log"))
 	defer proxy.Kill()
 
 	// try probes by TCP and UDP in both families. Each source port is used once, so no probe meets the state of another.

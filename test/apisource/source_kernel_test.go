@@ -22,7 +22,7 @@ import (
 
 // The steps share one cluster, because an API server is slow to start. Each builds on the last.
 func TestTrafficGoesOnThroughTheFaultsOfAnAPIServer(t *testing.T) {
-	c := startCluster(t, testutils.Kernel(t, apiserver.Needs("nft", "curl", "kube-proxy")...))
+	c := startCluster(t, testutils.Kernel(t, apiserver.Needs("nft", "curl", "kube-proxy", "iptables")...))
 	stop := c.startTraffic()
 	for _, step := range []struct {
 		name string

@@ -5,7 +5,6 @@ package mesh
 import (
 	"fmt"
 	"net/http"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -58,17 +57,15 @@ func TestServicesFailOverAsWithKubeProxy(t *testing.T) {
 }
 
 func startTwins(t *testing.T, mode mode) *twins {
-	env := testutils.Kernel(t, slices.Concat(needs(), apiserver.Needs("kube-proxy"))...)
+	env := testutils.Kernel(t, slices.Concat(needs(), apiserver.Needs("kube-proxy", "iptables"))...)
 	w := &twins{mesh: startMesh(t, env, options{mode: mode}, "east", "west")}
 	w.east, w.west = w.clusters[0], w.clusters[1]
 	w.near = w.east.run(0, "shop/front", "app=front")
 	w.far = w.west.run(0, "shop/front", "app=front")
 	web := w.east.run(0, "shop/web", "app=web")
 
-	// Its default size of the conntrack table would hold for the whole machine.
 	node := w.east.specs[0]
-	proxy := exec.Command("nsenter", "--net="+string(w.east.nodes[0].Node()), apiserver.Program("kube-proxy"),
-		"--kubeconfig="+w.east.api.Admin, "--hostname-override="+node.Name, "--proxy-mode=nftables", "--conntrack-max-per-core=0")
+	proxy := w.east.api.KubeProxy(string(w.east.nodes[0].Node()), node.Name, apiserver.IPTables)
 	apiserver.Run(t, proxy, filepath.Join(t.TempDir(), "kube-proxy.log"))
 
 	for _, c := range w.clusters {

@@ -3,7 +3,6 @@ package services
 import (
 	"fmt"
 	"net/http"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,12 +18,10 @@ import (
 
 // The real kube-proxy runs on n1. Nodes and Services are in the API server, pods and policies in the folder.
 func TestOutsideClientsOfKubeProxy(t *testing.T) {
-	env := testutils.Kernel(t, slices.Concat(apiserver.Needs("kube-proxy"), tools, []testutils.Need{testutils.Tool("ping")})...)
+	env := testutils.Kernel(t, slices.Concat(apiserver.Needs("kube-proxy", "iptables"), tools, []testutils.Need{testutils.Tool("ping")})...)
 	k := &kubeSite{site: startSite(t, env, "native", "--kube-proxy-replacement=pods", "--socket-lb=false", "--announce-table=179")}
 	k.startAPIServer()
-	// Its default size of the conntrack table would hold for the whole machine.
-	proxy := apiserver.Run(t, exec.CommandContext(t.Context(), "nsenter", fmt.Sprint("--net=", k.n1.ns), apiserver.Program("kube-proxy"), "--kubeconfig="+k.api.Admin,
-		"--hostname-override=n1", "--proxy-mode=nftables", "--conntrack-max-per-core=0"), filepath.Join(t.TempDir(), "kube-proxy.log"))
+	proxy := apiserver.Run(t, k.api.KubeProxy(string(k.n1.ns), "n1", apiserver.IPTables), filepath.Join(t.TempDir(), "kube-proxy.log"))
 	defer proxy.Kill()
 	run := func(name string, check func()) {
 		t.Run(name, func(t *testing.T) { k.T = t; check() })

@@ -2,7 +2,6 @@ package load
 
 import (
 	"fmt"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -168,9 +167,8 @@ func (c *cluster) measureKubeProxy(b *testing.B) {
 	n.allowAll()
 	require.NoError(b, n.StopAgent())
 	defer func() { require.NoError(b, n.StartAgent()) }() // for the end of the box
-	// Its default size of the conntrack table would hold for the whole machine.
-	proxy := exec.Command("nsenter", fmt.Sprint("--net=", n.Node()), apiserver.Program("kube-proxy"), "--kubeconfig="+c.api.Admin,
-		"--hostname-override=box", "--proxy-mode=nftables", "--conntrack-max-per-core=0")
+
+	proxy := c.api.KubeProxy(string(n.Node()), "box", apiserver.NFTables) // its mode for large clusters
 	apiserver.Run(b, proxy, filepath.Join(b.TempDir(), "kube-proxy.log"))
 	n.changeBackend()
 	const gap = 1200 * time.Millisecond // it would put off a change that comes within a second of the last
