@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/cilium/ebpf"
+	"github.com/gopacket/gopacket/layers"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
@@ -190,5 +191,88 @@ func TestTheUplinkRidesNoFlowThatBeganOnTheNode(t *testing.T) {
 		e.Flags &^= ctStack
 		n.put(table, key, e)
 		denied(n.uplink(segment))
+	})
+}
+
+// tooBig is the error that a router sends for a packet that does not fit its next link.
+func tooBig(t *testing.T, from, quoted packet) []byte {
+	t.Helper()
+	return quoting(t, from, pick[uint8](from.src, 3, 2), pick[uint8](from.src, 4, 0), quoted)
+}
+
+func TestAnErrorTakesTheWayOfTheFlowThatItQuotes(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("clang-19"))
+	both(t, func(t *testing.T, f family) {
+		n, a, _ := openPair(t)
+		n.setNeighbour(f, loopback)
+		out, in := between(a, a.addr(f), outside(f)), fromNeighbour(f, a.addr(f))
+		fromNode := packet{src: outside(f).Next(), dst: a.addr(f)}
+
+		n.from(a, out.tcp(1, 80, "S").frame(t))
+		n.uplink(in.tcp(80, 2, "S").frame(t))
+		n.via(a, loopback, in.tcp(80, 3, "S").frame(t))
+		n.from(a, out.udp(4, 80, "?").frame(t))
+		flows := []struct {
+			name           string
+			sent, received packet
+			leaves, comes  uint32
+		}{
+			{"the pod is the client", out.tcp(1, 80, "A"), in.tcp(80, 1, "A"), actRedirect, actRedirect},
+			{"the pod is the server", out.tcp(2, 80, "A"), in.tcp(80, 2, "A"), actRedirect, actRedirect},
+			{"TCP through the stack", out.tcp(3, 80, "A"), in.tcp(80, 3, "A"), actOK, actNext},
+			{"UDP", out.udp(4, 80, ""), in.udp(80, 4, ""), actOK, actNext},
+			{"no flow", out.tcp(5, 80, "A"), in.tcp(80, 5, "A"), actShot, actNext},
+		}
+
+		for revision, c := range slices.Concat(flows, flows) {
+			require.Equal(t, c.leaves, n.from(a, tooBig(t, out, c.received)).act, c.name)
+			require.Equal(t, c.comes, n.uplink(tooBig(t, in, c.sent)).act, c.name)
+			require.Equal(t, c.comes, n.uplink(tooBig(t, fromNode, c.sent)).act, c.name)
+			if revision >= len(flows)-1 { // the second time, each flow is judged again
+				n.apply(a, slotAllow, uint32(10+revision))
+			}
+		}
+	})
+}
+
+func TestTheUplinkTakesOnlyTheAllowedErrorsOfItsOwnFlows(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("clang-19"))
+	both(t, func(t *testing.T, f family) {
+		n, a, _ := openPair(t)
+		n.setNeighbour(f, loopback)
+		syn, in := between(a, a.addr(f), outside(f)).tcp(1, 80, "S"), fromNeighbour(f, a.addr(f))
+		fromRouter := tooBig(t, packet{src: outside(f).Next(), dst: a.addr(f)}, syn)
+		n.from(a, syn.frame(t))
+		require.EqualValues(t, actRedirect, n.uplink(fromRouter).act)
+
+		forged := in
+		forged.srcMAC[5]++
+		require.EqualValues(t, actNext, n.uplink(tooBig(t, forged, syn)).act, "a pod's address with another MAC")
+		require.EqualValues(t, actNext, n.uplink(quoting(t, in, pick[uint8](in.src, 8, 128), 0, syn)).act, "a ping")
+
+		const tunnel = 7
+		n.setHop(f, tunnel, 1)
+		require.EqualValues(t, actNext, n.uplink(fromRouter).act, "beside the tunnel")
+
+		n.setNeighbour(f, loopback)
+		n.apply(a, slotDeny, 9)
+		require.Equal(t, drop.Policy, n.uplink(fromRouter).dropped())
+	})
+}
+
+func TestAFlowWhoseSYNHasOptionsPassesTheStackInBothDirections(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("clang-19"))
+	both(t, func(t *testing.T, f family) {
+		n, a, _ := openPair(t)
+		n.setNeighbour(f, loopback)
+		syn := between(a, a.addr(f), outside(f)).tcp(1, 80, "S")
+		if f == v4 {
+			syn.options = slices.Repeat([]layers.IPv4Option{{OptionType: 1, OptionLength: 1}}, 4) // no operation
+		} else {
+			syn = syn.extended(t, unix.IPPROTO_DSTOPTS, []byte{unix.IPPROTO_TCP, 0, 1, 4, 0, 0, 0, 0}) // padding
+		}
+
+		require.EqualValues(t, actOK, n.from(a, syn.frame(t)).act)
+		require.EqualValues(t, actNext, n.uplink(fromNeighbour(f, a.addr(f)).tcp(80, 1, "SA").frame(t)).act)
 	})
 }

@@ -3,8 +3,9 @@
  *
  * A firewall that drops invalid packets ends a connection of which it sees only one direction.
  * So the SYN chooses the way, and the flow's entry keeps it: without CT_STACK, both directions
- * bypass the stack. Other protocols always pass it, because their first packet cannot be told
- * from the answer to a packet that netfilter has translated. uplink.h has the receiving side.
+ * bypass the stack. So do the ICMP errors that quote the flow, which netfilter would call invalid.
+ * Other protocols always pass the stack, because their first packet cannot be told from the answer
+ * to a packet that netfilter has translated. uplink.h has the receiving side.
  */
 #pragma once
 #include "clock.h"
@@ -29,13 +30,15 @@ static __always_inline const struct node_hop *find_hop(const __be32 *addr, const
 }
 
 /* For a pod's packet to no local pod: CT_STACK, or 0 if it bypasses the stack. e is the entry of
- * its flow, or NULL. */
+ * its flow, or NULL. check_error chooses the way of an ICMP error later. */
 OUT_OF_LINE int way_out(const struct packet *p, const struct ct_entry *e)
 {
 	if (!p || p->protocol != IPPROTO_TCP || p->fragment)
 		return CT_STACK;
 	if (!is_syn(p->tcp_flags))
 		return e ? e->flags & CT_STACK : CT_STACK;
+	if (p->l4 != plain_l4(p->family)) /* hop_out leaves options and extension headers to the stack */
+		return CT_STACK;
 	return (p->family == FAMILY_V4 ? find_hop(p->daddr, FAMILY_V4) : find_hop(p->daddr, FAMILY_V6)) ? 0 : CT_STACK;
 }
 
@@ -46,7 +49,9 @@ static __always_inline int hop_out(struct __sk_buff *skb, const __u8 family, __u
 	const struct node_hop *hop;
 	__u32 mtu = 0;
 
-	if (frame + plain_l4(family) > frame_end(skb) || !is_plain(frame, family) || plain_protocol(frame, family) != IPPROTO_TCP)
+	if (frame + plain_l4(family) > frame_end(skb) || !is_plain(frame, family))
+		return deliver_node(skb);
+	if (unlikely(plain_protocol(frame, family) != IPPROTO_TCP) && !is_icmp(family, plain_protocol(frame, family)))
 		return deliver_node(skb);
 	hop = find_hop(plain_daddr(frame, family), family);
 	if (!hop || has_ipsec(skb) || bpf_check_mtu(skb, hop->ifindex, &mtu, 0, BPF_MTU_CHK_SEGS))

@@ -1,20 +1,22 @@
 /* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
 /* ICMP errors. They pass, from whatever router, if the packet that they quote is
  * one of a live flow and was sent by the error's receiver. The flow has to be one
- * that policy allows as it is now.
+ * that policy allows as it is now. An error takes the way of that flow; see bypass.h.
  */
 #pragma once
 #include "address.h"
 #include "conntrack.h"
 
+static __always_inline bool is_error_type(__u8 type, const __u8 family)
+{
+	if (family == FAMILY_V4)
+		return type == ICMP4_UNREACHABLE || type == ICMP4_TIME_EXCEEDED || type == ICMP4_PARAMETER_PROBLEM;
+	return type >= 1 && type <= ICMP6_LAST_ERROR;
+}
+
 static __always_inline bool is_error(const struct packet *p, const __u8 family)
 {
-	if (!is_icmp(family, p->protocol))
-		return false;
-	if (family == FAMILY_V4)
-		return p->icmp_type == ICMP4_UNREACHABLE || p->icmp_type == ICMP4_TIME_EXCEEDED ||
-		       p->icmp_type == ICMP4_PARAMETER_PROBLEM;
-	return p->icmp_type >= 1 && p->icmp_type <= ICMP6_LAST_ERROR;
+	return is_icmp(family, p->protocol) && is_error_type(p->icmp_type, family);
 }
 
 /* Redirects and their like change how a host routes; they never pass. */
@@ -146,10 +148,9 @@ static __always_inline int check_error(struct __sk_buff *skb, struct packet *p, 
 	reply = side != !!(e->flags & CT_INITIATOR_1);
 	if (is_icmp(family, q.protocol) && reply != (q.icmp_type == echo_reply(family)))
 		return -DROP_ICMP_UNRELATED;
-	if (!reply) { /* the error is an answer */
-		p->stack |= e->flags & CT_STACK;
+	p->stack = e->flags & CT_STACK;
+	if (!reply) /* the error is an answer */
 		note_reply(p, e->flags);
-	}
 	if (likely(e->egress_revision == current_revision(reply ? &to : &from) &&
 		   e->ingress_revision == current_revision(reply ? &from : &to)))
 		return 0;
