@@ -45,6 +45,8 @@ static __always_inline int from_proxy(struct __sk_buff *skb, struct packet *p, c
 	err = is_error(p, family) ? find_error_leg(skb, p, &key) : track(skb, p, family, &key, NULL, &j);
 	if (err)
 		return err;
+	if (!IS_CHAINED && !peer && skb->mark == MARK_BYPASSED) /* a reset of refuse_for_proxy; the veth clears the proxy's own marks */
+		return deliver_neighbour(skb, family, NULL);
 	/* The stack must undo its translation of a flow between two local pods. */
 	if (!peer || (source && p->stack))
 #ifdef CHAINED

@@ -16,6 +16,9 @@
 #define AF_INET 2
 #define AF_INET6 10
 
+/* As in pkg/datapath/ruleset: the packet's flow has bypassed the stack, so it is not masqueraded. */
+#define MARK_BYPASSED 0x07000000
+
 /* The neighbour whose pods have the address; NULL: their packets pass the stack. */
 static __always_inline const struct node_hop *find_hop(const __be32 *addr, const __u8 family)
 {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
 /* The way into the proxy, and the answers for flows that it cannot take. See legs.h. */
 #pragma once
+#include "bypass.h"
 #include "drop.h"
 #include "refuse.h"
 
@@ -91,7 +92,8 @@ OUT_OF_LINE int make_forward_reset(struct __sk_buff *skb, struct packet *p, __be
 
 /* Tells the sender of a dropped packet that its flow is refused. A late flow is reset at both
  * ends, or a silent receiver would wait for ever. The answers enter the proxy's device as if
- * the proxy had sent them, so they find their way like any packet of the flow. */
+ * the proxy had sent them, so they find their way like any packet of the flow. Those of a late
+ * flow that has bypassed the stack are marked, because netfilter would call them invalid. */
 static __always_inline int refuse_for_proxy(struct __sk_buff *skb, struct packet *p)
 {
 	__be32 seq;
@@ -100,6 +102,8 @@ static __always_inline int refuse_for_proxy(struct __sk_buff *skb, struct packet
 		return TC_ACT_SHOT;
 	skb->mark = 0;
 	if (p->l7 & L7_LATE) {
+		if (!IS_CHAINED && !p->stack)
+			skb->mark = MARK_BYPASSED;
 		bpf_clone_redirect(skb, proxy_device(), BPF_F_INGRESS);
 		if (make_forward_reset(skb, p, seq))
 			return TC_ACT_SHOT;

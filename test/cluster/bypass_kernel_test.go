@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -84,4 +85,16 @@ func TestTCPBetweenPodsBypassesTheStack(t *testing.T) {
 	restart(t, p.n2, "--host-routing=bpf")
 	p.n2.Eventually("the program is back", func() bool { return attached(p.n2) })
 	require.True(t, seenBy(p.n2), "connections that began in the stack stay there")
+
+	ends = nil
+	connect()
+	require.False(t, seenBy(p.n2))
+	p.n1.Write("policy.yaml", policyOf("b", `ingress: [{toPorts: [{ports: [{port: "1024", endPort: 65535, protocol: TCP}], rules: {http: [{}]}}]}]`))
+	p.InForce(1)
+	for _, c := range ends {
+		_, err := c[1].Write([]byte("late"))
+		require.NoError(t, err)
+		_, err = c[0].Read(make([]byte, 1))
+		require.ErrorIs(t, err, syscall.ECONNRESET, "the reset of a new HTTP rule reaches a silent client")
+	}
 }

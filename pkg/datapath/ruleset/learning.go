@@ -19,7 +19,7 @@ import (
 const (
 	markMask      = 0x0f000000 // MARK_MASK
 	markNeighbour = 0x0d000000 // MARK_NEIGHBOUR in bpf/lib/uplink.h
-	markBypassed  = 0x07000000 // MARK_BYPASSED in bpf/bpf_outside.c
+	markBypassed  = 0x07000000 // MARK_BYPASSED in bpf/lib/bypass.h
 
 	dropsSize    = 256 // for each family
 	dropsTimeout = 15 * time.Second
