@@ -83,7 +83,7 @@ type trial struct {
 
 func startTrial(t *testing.T, masqueradeAll bool) *trial {
 	w := startAPI(t)
-	c := &cluster{mode: mode{"trial", true, []string{chained}}, bin: filepath.Dir(box.Binary(t, "weir-agent")), removed: true, masqueradeAll: masqueradeAll}
+	c := &cluster{mode: mode{"trial", iptables, []string{chained}}, bin: filepath.Dir(box.Binary(t, "weir-agent")), removed: true, masqueradeAll: masqueradeAll}
 	w.addCluster(c)
 	c.removed = false
 	return &trial{twin: w, cluster: c}

@@ -67,9 +67,14 @@ var (
 // mode is a way to run a cluster.
 type mode struct {
 	name      string
-	kubeProxy bool
+	kubeProxy apiserver.ProxyMode
 	flags     []string // of the agents; nil: plain Linux
 }
+
+const (
+	noKubeProxy apiserver.ProxyMode = ""
+	iptables                        = apiserver.IPTables
+)
 
 const (
 	encrypted = "--encryption=wireguard"
@@ -82,28 +87,42 @@ const (
 // audits reports whether Weir runs on top of plain Linux, in audit and under a policy that denies everything.
 func (m mode) audits() bool { return m.isChained() && m.name != chainedEnforcement.name }
 
+// reference returns the plain Linux that m is compared with. The modes of kube-proxy refuse calls in different ways.
+func (m mode) reference() mode {
+	if m.kubeProxy == apiserver.NFTables {
+		return mode{"linux+nftables", apiserver.NFTables, nil}
+	}
+	return plainLinux
+}
+
+func (m mode) isPlain() bool { return m.flags == nil }
+
+func (m mode) hasKubeProxy() bool { return m.kubeProxy != noKubeProxy }
+
 func (m mode) isChained() bool { return slices.Contains(m.flags, chained) }
 
 var (
-	plainLinux = mode{"linux", true, nil}
+	plainLinux = mode{"linux", iptables, nil}
 	weirModes  = []mode{
-		{"native", false, []string{"--routing=native"}},
-		{"tunnel", false, []string{"--routing=vxlan"}},
-		{"encryption", false, []string{"--routing=vxlan", encrypted}},
-		{"native+kube-proxy", true, []string{"--routing=native"}},
-		{"tunnel+kube-proxy", true, []string{"--routing=vxlan"}},
-		{"encryption+kube-proxy", true, []string{"--routing=vxlan", encrypted}},
-		{"audit", true, []string{chained}},
+		{"native", noKubeProxy, []string{"--routing=native"}},
+		{"tunnel", noKubeProxy, []string{"--routing=vxlan"}},
+		{"encryption", noKubeProxy, []string{"--routing=vxlan", encrypted}},
+		{"native+kube-proxy", iptables, []string{"--routing=native"}},
+		{"tunnel+kube-proxy", iptables, []string{"--routing=vxlan"}},
+		{"encryption+kube-proxy", iptables, []string{"--routing=vxlan", encrypted}},
+		{"audit", iptables, []string{chained}},
 		auditRemoved,
-		{"direct", false, []string{"--routing=native", "--lb-forwarding=direct"}},
-		{"shortcut", false, []string{"--routing=vxlan", shortcut}},
-		{"shortcut+kube-proxy", true, []string{"--routing=native", shortcut}},
-		{"bypass", false, []string{"--routing=native", bypass}},
-		{"bypass+tunnel", false, []string{"--routing=vxlan", bypass}},
+		{"direct", noKubeProxy, []string{"--routing=native", "--lb-forwarding=direct"}},
+		{"shortcut", noKubeProxy, []string{"--routing=vxlan", shortcut}},
+		{"shortcut+kube-proxy", iptables, []string{"--routing=native", shortcut}},
+		{"bypass", noKubeProxy, []string{"--routing=native", bypass}},
+		{"bypass+tunnel", noKubeProxy, []string{"--routing=vxlan", bypass}},
+		{"native+nftables", apiserver.NFTables, []string{"--routing=native"}},
+		{"tunnel+legacy", apiserver.IPTablesLegacy, []string{"--routing=vxlan"}},
 	}
 	// The agents of this mode go after the first phase, without their cleanup.
-	auditRemoved       = mode{"audit-removed", true, []string{chained}}
-	chainedEnforcement = mode{"chained-enforcement", true, []string{chained, enforcing}}
+	auditRemoved       = mode{"audit-removed", iptables, []string{chained}}
+	chainedEnforcement = mode{"chained-enforcement", iptables, []string{chained, enforcing}}
 )
 
 // cluster is a router with two nodes on its bridge and two outside hosts behind it.
@@ -117,6 +136,7 @@ type cluster struct {
 	removed       bool // the agents do not start
 	masqueradeAll bool
 	wireGuards    []*apiserver.Process
+	namespaces    []string
 }
 
 func (c *cluster) netns(name string) lab.Netns { return lab.Netns(filepath.Join(c.dir, "netns", name)) }
@@ -141,11 +161,10 @@ func (c *cluster) start() {
 	c.connectHosts()
 	for _, n := range nodes {
 		c.forwardAPI(n)
-		if c.kubeProxy { // its default size of the conntrack table would hold for the whole machine
-			c.run(n, apiserver.Program("kube-proxy"), "--kubeconfig="+c.api.Admin, "--hostname-override="+n.name,
-				"--proxy-mode=nftables", "--cluster-cidr="+podCIDRs, "--conntrack-max-per-core=0", fmt.Sprint("--masquerade-all=", c.masqueradeAll))
+		if c.hasKubeProxy() {
+			c.startKubeProxy(n)
 		}
-		if c.flags == nil || c.isChained() {
+		if c.isPlain() || c.isChained() {
 			c.configurePlainNode(n)
 		} else if slices.Contains(c.flags, encrypted) && wireguard.ProbeKernel() != nil {
 			c.startWireGuardGo(n)
@@ -153,7 +172,7 @@ func (c *cluster) start() {
 	}
 	c.startAgents()
 	for _, p := range pods {
-		c.attach(p)
+		c.attach(p, c.netns(p.name))
 	}
 	if c.audits() && !c.removed {
 		c.denyAll()
@@ -163,13 +182,25 @@ func (c *cluster) start() {
 	}
 }
 
+func (c *cluster) startKubeProxy(n host) {
+	cmd := c.api.KubeProxy(string(c.netns(n.name)), n.name, c.kubeProxy, "--cluster-cidr="+podCIDRs, fmt.Sprint("--masquerade-all=", c.masqueradeAll))
+	apiserver.Run(c.t, cmd, filepath.Join(c.dir, n.name+"-kube-proxy.log"))
+}
+
+func (c *cluster) addNetns(name string) {
+	ns, err := lab.NewNetns(string(c.netns(name)))
+	require.NoError(c.t, err)
+	c.t.Cleanup(func() { assert.NoError(c.t, ns.Remove()) })
+	c.namespaces = append(c.namespaces, name)
+
+	// Otherwise one scenario's ICMP errors would suppress those of another.
+	c.sh(name, `cd /proc/sys/net; echo 0 >ipv4/icmp_ratemask; echo >ipv6/icmp/ratemask; echo 0 >ipv6/icmp/ratelimit; echo 0 >ipv6/conf/default/accept_dad`)
+}
+
 func (c *cluster) connectHosts() {
-	for _, h := range append([]host{{name: "router"}}, hosts...) {
-		ns, err := lab.NewNetns(string(c.netns(h.name)))
-		require.NoError(c.t, err)
-		c.t.Cleanup(func() { assert.NoError(c.t, ns.Remove()) })
-		// Otherwise one scenario's ICMP errors would suppress those of another.
-		c.sh(h.name, `cd /proc/sys/net; echo 0 >ipv4/icmp_ratemask; echo >ipv6/icmp/ratemask; echo 0 >ipv6/icmp/ratelimit; echo 0 >ipv6/conf/default/accept_dad`)
+	c.addNetns("router")
+	for _, h := range hosts {
+		c.addNetns(h.name)
 	}
 	c.sh("router", `sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1
 		ip link add lan up address 02:00:00:00:00:fe type bridge mcast_snooping 0
@@ -216,6 +247,7 @@ func (c *cluster) configurePlainNode(n host) {
 	c.sh(n.name, `nft 'table inet pods { chain out { type nat hook postrouting priority 110;
 		ip saddr %s ip daddr != %[1]s masquerade; ip6 saddr %s ip6 daddr != %[2]s masquerade; }; }'`, v4, v6)
 	v4, v6 = podPrefixes(n.node)
+	c.sh(n.name, "ip route add unreachable %s; ip route add unreachable %s", v4, v6) // or the router would send it back
 	dir := filepath.Join(c.dir, n.name, "cni")
 	require.NoError(c.t, os.MkdirAll(dir, 0o700))
 	require.NoError(c.t, os.WriteFile(filepath.Join(dir, "10-ptp.conflist"), fmt.Appendf(nil, `{"cniVersion": "1.0.0", "name": "plain", "plugins": [
@@ -263,7 +295,7 @@ func (c *cluster) socket(n host) string { return filepath.Join(c.dir, n.name, "r
 
 // startAgents uses the settings of the chart, but no shared store: the clusters would write the same objects.
 func (c *cluster) startAgents() {
-	if c.flags == nil || c.removed {
+	if c.isPlain() || c.removed {
 		return
 	}
 	for _, n := range nodes {
@@ -281,7 +313,7 @@ func (c *cluster) agentFlags(n host) []string {
 	switch {
 	case c.isChained():
 		return append(flags, "--chained-netns-dirs="+filepath.Join(c.dir, "netns"))
-	case c.kubeProxy:
+	case c.hasKubeProxy():
 		flags = append(flags, "--cni-portmap", "--snat-forwarded-clients")
 	default:
 		flags = append(flags, "--kube-proxy-replacement=full")
@@ -309,7 +341,7 @@ func (c *cluster) killAgents() {
 }
 
 // attach plays the container runtime.
-func (c *cluster) attach(p host) {
+func (c *cluster) attach(p host, netns lab.Netns) {
 	n := nodes[p.node-1]
 	var files []string
 	await(c.t, "the CNI configuration", func() (err error) {
@@ -326,7 +358,7 @@ func (c *cluster) attach(p host) {
 	}
 	require.NoError(c.t, c.netns(n.name).Do(func() error {
 		_, err := libcni.NewCNIConfigWithCacheDir([]string{c.bin, debianPlugins}, c.dir, nil).AddNetworkList(c.t.Context(), list, &libcni.RuntimeConf{
-			ContainerID: p.name, NetNS: string(c.netns(p.name)), IfName: "eth0",
+			ContainerID: p.name, NetNS: string(netns), IfName: "eth0",
 			Args:           [][2]string{{"IgnoreUnknown", "1"}, {"K8S_POD_NAMESPACE", "default"}, {"K8S_POD_NAME", p.name}},
 			CapabilityArgs: map[string]any{"ips": p.addrs, "portMappings": mappings},
 		})
@@ -336,7 +368,7 @@ func (c *cluster) attach(p host) {
 
 // forgetPathMTUs keeps an ICMP error of an earlier round from hiding a lost one.
 func (c *cluster) forgetPathMTUs() {
-	for _, h := range hosts {
-		c.sh(h.name, "ip -4 route flush cache; timeout 1 ip -6 route flush cache || true") // ip spins for 30 s on an entry that it cannot delete
+	for _, name := range c.namespaces {
+		c.sh(name, "ip -4 route flush cache; timeout 1 ip -6 route flush cache || true") // ip spins for 30 s on an entry that it cannot delete
 	}
 }

@@ -47,6 +47,14 @@ func (o observations) note(s subject, result string) {
 	}
 }
 
+func (o observations) add(more observations) {
+	for s, results := range more {
+		for _, result := range results {
+			o.note(s, result)
+		}
+	}
+}
+
 func outcome(err error) string {
 	errno, isErrno := errors.AsType[syscall.Errno](err)
 	switch {
@@ -98,7 +106,7 @@ func onlyWorks(seen observations, at subject) bool {
 // whenever kube-proxy draws the backend behind the narrow path.
 func withChance(s *scenario, m mode, at subject, linux []string) []string {
 	way := s.ways[at.way]
-	byKubeProxy := m.kubeProxy && way.balanced() && (m.audits() || way != clusterIP || !s.client.isPod())
+	byKubeProxy := m.hasKubeProxy() && way.balanced() && (m.audits() || way != clusterIP || !s.client.isPod())
 	refusal := map[bool]syscall.Errno{true: syscall.EPERM, false: syscall.ECONNREFUSED}[s.client.isNode()]
 	either := []string{errRemovedBackend.Error(), refusal.Error()}
 	if byKubeProxy && s.event == allGo && s.transport != tcp && (slices.Contains(linux, either[0]) || slices.Contains(linux, either[1])) {
@@ -115,7 +123,7 @@ func (d difference) replacesNodeAddress(by ...string) bool {
 }
 
 // fromNodeSocket reports whether the socket hooks choose the backend.
-func (d difference) fromNodeSocket() bool { return d.client.isNode() && !d.mode.kubeProxy }
+func (d difference) fromNodeSocket() bool { return d.client.isNode() && !d.mode.hasKubeProxy() }
 
 // mayCollideAtProxy reports whether a pod has flows to a neighbour of which netfilter sees only some. The kernel too
 // gives one port to flows with different destinations, so the ports need not be bound.
@@ -146,7 +154,7 @@ var intended = map[string]func(difference) bool{
 	},
 	"One port for two addresses, with a node's process": func(d difference) bool {
 		sharesPort := len(d.ways) > 1 && (d.bound || d.transport == unconnectedUDP)
-		toNodeSocket := !d.mode.kubeProxy && d.backends[0].isNode() && slices.ContainsFunc(d.ways, func(w way) bool { return w.balanced() && w != clusterIP })
+		toNodeSocket := !d.mode.hasKubeProxy() && d.backends[0].isNode() && slices.ContainsFunc(d.ways, func(w way) bool { return w.balanced() && w != clusterIP })
 		switch {
 		case !sharesPort || d.what == sourceAddress:
 			return false
@@ -207,7 +215,7 @@ func TestALargeDatagramOfANodeMayBeLostButNotFailOtherwise(t *testing.T) {
 	s := &scenario{client: nodes[0], backends: []host{pods[0], narrow}, ways: []way{clusterIP}, family: 1, transport: connectedUDP, size: safeDatagram + 1}
 	at := subject{what: newFlows}
 	compare := func(weir string) []difference {
-		return differences(s, mode{kubeProxy: true}, observations{at: {works}}, observations{at: {weir}})
+		return differences(s, mode{kubeProxy: iptables}, observations{at: {works}}, observations{at: {weir}})
 	}
 
 	require.Empty(t, compare(hangs))

@@ -85,7 +85,7 @@ func startEgressTwin(t *testing.T, out wayOut) *twin {
 
 	chosen := strings.Split(cmp.Or(*modeNames, egressModes), ",")
 	for _, m := range weirModes {
-		if !slices.Contains(chosen, m.name) || m.isChained() {
+		if !slices.Contains(chosen, m.name) || m.isChained() || m.reference().name != plainLinux.name {
 			continue
 		}
 		m.flags = append(slices.Clone(m.flags), "--enable-egress-gateway", fmt.Sprint("--speaker=", out.moves))

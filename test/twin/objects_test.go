@@ -36,10 +36,14 @@ func (w *twin) createHosts() {
   status: {addresses: [{type: InternalIP, address: %q}, {type: InternalIP, address: %q}]}}`, n, v4, v6, n.addrs[0], n.addrs[1])
 	}
 	for _, p := range pods {
-		w.request(http.MethodPost, apiPods, `{metadata: {name: %s, labels: {app: %[1]s}}, spec: {nodeName: n%d, containers: [{name: c, image: c,
-  ports: [{containerPort: %d, hostPort: %d}, {containerPort: %[3]d, hostPort: %d, protocol: UDP}]}]}}`, p, p.node, serverPort, p.hostPort)
-		w.request(http.MethodPatch, apiPods+"/"+p.name+"/status", "status: {phase: Running, podIP: %q, podIPs: [{ip: %[1]q}, {ip: %q}]}", p.addrs[0], p.addrs[1])
+		w.createPod(p)
 	}
+}
+
+func (w *twin) createPod(p host) {
+	w.request(http.MethodPost, apiPods, `{metadata: {name: %s, labels: {app: %[1]s}}, spec: {nodeName: n%d, containers: [{name: c, image: c,
+  ports: [{containerPort: %d, hostPort: %d}, {containerPort: %[3]d, hostPort: %d, protocol: UDP}]}]}}`, p, p.node, serverPort, p.hostPort)
+	w.request(http.MethodPatch, apiPods+"/"+p.name+"/status", "status: {phase: Running, podIP: %q, podIPs: [{ip: %[1]q}, {ip: %q}]}", p.addrs[0], p.addrs[1])
 }
 
 // setPolicy creates or deletes a policy that allows everything.

@@ -88,7 +88,7 @@ func (u *usual) backendsAllowBalancer() {
 		}
 		u.dropped(c, c.get(pods[0], outside.addrs[0], webPort, "/"))
 		u.says(c, fmt.Sprintf("why default/a1 %s:80", gatewayAddrs[0]), "default/rules egress[0]", "default/gateway")
-		if c.kubeProxy {
+		if c.hasKubeProxy() {
 			u.dropped(c, c.get(pods[0], gatewayExternalIP, 80, "/"))
 			u.says(c, "observe --last 500 --port 80 -o json", "for the backends of Service default/gateway")
 		}

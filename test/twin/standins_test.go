@@ -50,7 +50,7 @@ func startUsual(t *testing.T) *usual {
 	u.createGateway("local", "externalTrafficPolicy: Local", fmt.Sprintf("{ip: %q}", localGatewayAddr))
 
 	native := []string{"--routing=native"}
-	for _, m := range []mode{{"kube-proxy", true, native}, {"replacement", false, native}, chainedEnforcement} {
+	for _, m := range []mode{{"kube-proxy", iptables, native}, {"replacement", noKubeProxy, native}, chainedEnforcement} {
 		c := u.addCluster(&cluster{mode: m, bin: filepath.Dir(box.Binary(t, "weir-agent"))})
 		c.startDNSCache()
 		for _, h := range []host{pods[1], pods[3], nodes[0], outside} {
@@ -151,7 +151,7 @@ func (u *usual) inEach(check func(*cluster)) {
 
 func (u *usual) besideKubeProxy(check func(*cluster)) {
 	u.inEach(func(c *cluster) {
-		if c.kubeProxy {
+		if c.hasKubeProxy() {
 			check(c)
 		}
 	})

@@ -36,7 +36,7 @@ const (
 	firstPhase, eventPhase = "at first", "after the event"
 
 	scenariosPerRound = 100
-	shortModes        = "native,tunnel+kube-proxy,encryption,audit"
+	shortModes        = "native,native+nftables,tunnel+kube-proxy,encryption,audit"
 	// kube-proxy draws backends and ports by chance, so plain Linux plays the first scenarios that differ more often.
 	maxSuspects = 5
 	replays     = 30
@@ -48,12 +48,21 @@ func TestNoApplicationCanTellWeirFromPlainLinux(t *testing.T) {
 		bin = box.FormerBinaries(t, *release)
 	}
 	w := startTwin(t, bin, *modeNames)
+	w.addVPN()
+	if *only < 0 {
+		w.playRound(icmpScenarios(), false)
+	}
+
 	for round, begin := 0, time.Now(); round < *rounds || time.Since(begin) < *duration; round++ {
 		seed := *firstSeed + uint64(round)
 		var scenarios []*scenario
 		for i := range scenariosPerRound {
+			s := newScenario(seed, i, *maxIdle)
+			if i%4 == 0 {
+				s.useVPN()
+			}
 			if *only < 0 || *only == i {
-				scenarios = append(scenarios, newScenario(seed, i, *maxIdle))
+				scenarios = append(scenarios, s)
 			}
 		}
 		w.setPolicy(seed%2 == 0)
@@ -149,14 +158,24 @@ func startTwin(t *testing.T, bin, modes string) *twin {
 		chosen = nil
 		for name := range strings.SplitSeq(modes, ",") {
 			i := slices.IndexFunc(weirModes, func(m mode) bool { return m.name == name })
-			require.GreaterOrEqual(t, i, 0, "there is no mode %q; give native, tunnel, encryption or shortcut, each also with +kube-proxy; direct; bypass; bypass+tunnel; audit; or audit-removed", name)
+			require.GreaterOrEqual(t, i, 0, "there is no mode %q; give native, tunnel, encryption or shortcut, each also with +kube-proxy; native+nftables; tunnel+legacy; direct; bypass; bypass+tunnel; audit; or audit-removed", name)
 			chosen = append(chosen, weirModes[i])
 		}
 	}
-	for _, m := range append([]mode{plainLinux}, chosen...) {
+	for _, m := range chosen {
+		if reference := m.reference(); w.indexOf(reference) < 0 {
+			w.addCluster(&cluster{mode: reference})
+		}
+	}
+	for _, m := range chosen {
 		w.addCluster(&cluster{mode: m, bin: bin})
 	}
 	return w
+}
+
+// indexOf returns the place of a mode's cluster, and so of its client in each play; -1: it has none.
+func (w *twin) indexOf(m mode) int {
+	return slices.IndexFunc(w.clusters, func(c *cluster) bool { return c.name == m.name })
 }
 
 func await(t *testing.T, what string, check func() error) {
@@ -316,10 +335,11 @@ func (w *twin) talk(plays []*play, phase string, afterEvent bool) {
 }
 
 // faults describes the differences from plain Linux, and returns the names of the intended ones apart.
-func (p *play) faults() (text string, intentions []string) {
+func (w *twin) faults(p *play) (text string, intentions []string) {
 	modes := map[string][]string{}
-	for _, c := range p.clients[1:] {
-		for _, d := range differences(p.scenario, c.cluster.mode, p.clients[0].seen, c.seen) {
+	for _, c := range p.clients {
+		linux := p.clients[w.indexOf(c.cluster.reference())]
+		for _, d := range differences(p.scenario, c.cluster.mode, linux.seen, c.seen) {
 			if name := d.intention(); name != "" {
 				intentions = append(intentions, name)
 			} else {
@@ -339,7 +359,7 @@ func (p *play) faults() (text string, intentions []string) {
 // judge ends a scenario, and reports its faults or keeps it as a suspect.
 func (w *twin) judge(p *play) {
 	<-p.done
-	faults, intentions := p.faults()
+	faults, intentions := w.faults(p)
 	for _, name := range intentions {
 		w.counts["intended: "+name]++
 	}
@@ -371,7 +391,8 @@ func udpRollout(family int) *scenario {
 
 // judgeSuspect reports the results that plain Linux has in none of its replays. Weir gets no second try.
 func (w *twin) judgeSuspect(p *play) {
-	linux := &twin{t: w.t, api: w.api, clusters: w.clusters[:1], usedSlots: w.usedSlots, counts: map[string]int{}}
+	references := slices.DeleteFunc(slices.Clone(w.clusters), func(c *cluster) bool { return !c.isPlain() })
+	linux := &twin{t: w.t, api: w.api, clusters: references, usedSlots: w.usedSlots, counts: map[string]int{}}
 	var copies []*scenario
 	for range replays {
 		copies = append(copies, new(*p.scenario))
@@ -384,13 +405,11 @@ func (w *twin) judgeSuspect(p *play) {
 	linux.endSilences()
 	w.usedSlots = linux.usedSlots
 	for _, replay := range plays {
-		for s, results := range replay.clients[0].seen {
-			for _, result := range results {
-				p.clients[0].seen.note(s, result)
-			}
+		for i, c := range replay.clients {
+			p.clients[i].seen.add(c.seen)
 		}
 	}
-	if faults, _ := p.faults(); faults != "" {
+	if faults, _ := w.faults(p); faults != "" {
 		w.t.Error(faults)
 	} else {
 		w.counts["scenarios in which plain Linux differs from itself"]++

@@ -42,7 +42,7 @@ const (
 )
 
 func TestExplanationsAgreeWithPacketsOnTwoNodes(t *testing.T) {
-	testExplanations(t, weirModes[1], weirModes[3], mode{"chained", true, []string{chained}})
+	testExplanations(t, weirModes[1], weirModes[3], mode{"chained", iptables, []string{chained}})
 }
 
 func TestExplanationsAgreeWithPacketsOnOneNode(t *testing.T) {
