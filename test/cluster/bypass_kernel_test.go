@@ -89,12 +89,14 @@ func TestTCPBetweenPodsBypassesTheStack(t *testing.T) {
 	ends = nil
 	connect()
 	require.False(t, seenBy(p.n2))
+	for _, c := range ends { // a keepalive would get a reset of its own
+		require.NoError(t, c[0].(*net.TCPConn).SetKeepAlive(false))
+	}
 	p.n1.Write("policy.yaml", policyOf("b", `ingress: [{toPorts: [{ports: [{port: "1024", endPort: 65535, protocol: TCP}], rules: {http: [{}]}}]}]`))
 	p.InForce(1)
 	for _, c := range ends {
-		_, err := c[1].Write([]byte("late"))
-		require.NoError(t, err)
-		_, err = c[0].Read(make([]byte, 1))
+		_, _ = c[1].Write([]byte("late")) // a delayed acknowledgement may have caused the reset already
+		_, err := c[0].Read(make([]byte, 1))
 		require.ErrorIs(t, err, syscall.ECONNRESET, "the reset of a new HTTP rule reaches a silent client")
 	}
 }
