@@ -83,6 +83,9 @@ func surveyText(r survey.Report) string {
 	case survey.Unknown:
 		line("No verdict, because not all could be read. https://weirnet.github.io/weir/kubectl/#rbac lists the rights that the check needs.")
 	default:
+		if slices.ContainsFunc(r.Findings, func(f survey.Finding) bool { return f.Code == survey.NoRoom }) {
+			line("The install can evict pods from the nodes without room, so make room first.")
+		}
 		line("Nothing that was seen prevents an audit. Install with:")
 		line("  ", r.Command)
 	}

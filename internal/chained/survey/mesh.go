@@ -12,7 +12,7 @@ import (
 
 // checkMesh finds the peers of an installation that is gone. An uninstall leaves those of GitOps and of a join by 0.5.0.
 func (c *cluster) checkMesh(ctx context.Context) {
-	if slices.ContainsFunc(c.Findings, func(f Finding) bool { return f.Code == "installed" }) {
+	if c.isInstalled() {
 		return
 	}
 

@@ -98,12 +98,9 @@ func (c *cluster) checkNodes() {
 	}
 
 	for _, kind := range slices.Sorted(maps.Keys(without)) {
-		next := "run the pods that need policies on other nodes"
-		if kind != "Windows" { // the chart selects Linux, which the others claim to be
-			next += ", and " + leaveNodesOut
-		}
 		c.warn("no-agent",
-			kind+" nodes run no agent, so their pods are neither watched nor protected: "+spell.FirstFew(without[kind], 3), next)
+			kind+" nodes run no agent, so their pods are neither watched nor protected: "+spell.FirstFew(without[kind], 3),
+			"run the pods that need policies on other nodes")
 	}
 
 	if len(c.nodes) > 0 && len(c.agentNodes) == 0 {

@@ -37,6 +37,8 @@ type Finding struct {
 	Severity string `json:"severity"` // error: it prevents the installation; or warning
 	Text     string `json:"text"`
 	Next     string `json:"next"`
+
+	Nodes []string `json:"nodes,omitempty"` // of no-room: all, where Text names only some
 }
 
 // Check reads a cluster and judges it. It fails only if the server does not tell its version, or ctx ends.
@@ -67,6 +69,7 @@ func Check(ctx context.Context, api Reader) (Report, error) {
 	c.checkServer(ctx)
 	c.checkNodes()
 	c.checkNeighbours(ctx)
+	c.checkRoom(ctx)
 	c.checkKubeProxy(ctx)
 	c.checkMesh(ctx)
 	command := c.helmCommand(ctx)
@@ -89,6 +92,8 @@ func (c *cluster) block(code, text, next string) {
 func (c *cluster) warn(code, text, next string) {
 	c.Findings = append(c.Findings, Finding{Code: code, Severity: "warning", Text: text, Next: next})
 }
+
+func (c *cluster) isInstalled() bool { return slices.ContainsFunc(c.daemonSets, isWeir) }
 
 func (c *cluster) checkServer(ctx context.Context) {
 	if olderThan(c.Kubernetes, "1.30") {
