@@ -47,7 +47,7 @@ kind: ClusterRole
 metadata: {name: weir-history}
 rules:
 - {verbs: [get, list, watch, create, update, patch, delete], apiGroups: [weir.net], resources: [weirhistories]}
-- {verbs: [get, create, patch], apiGroups: [apiextensions.k8s.io], resources: [customresourcedefinitions], resourceNames: [weirhistories.weir.net]}
+- {verbs: [get, create, patch, delete], apiGroups: [apiextensions.k8s.io], resources: [customresourcedefinitions], resourceNames: [weirhistories.weir.net]}
 - {verbs: [get], apiGroups: [rbac.authorization.k8s.io], resources: [clusterroles], resourceNames: [weir-history]}
 - {verbs: [get, list, watch], apiGroups: [""], resources: [nodes]}
 ---
@@ -101,6 +101,11 @@ rules:
   apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   resourceNames: [weirnodes.weir.net, weirpools.weir.net, weiridentities.weir.net, weirclaims.weir.net, weirendpointslices.weir.net]
+# With the admission plugin OwnerReferencesPermissionEnforcement, only those who may delete an object can give it an owner.
+- verbs: [delete]
+  apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  resourceNames: [weirnodes.weir.net, weiridentities.weir.net, weirclaims.weir.net, weirendpointslices.weir.net]
 - {verbs: [list, watch], apiGroups: [weir.net], resources: [weirnodes, weirpools]}
 - {verbs: [list, delete], apiGroups: [weir.net], resources: [weirnodes, weiridentities, weirclaims, weirendpointslices]}
 - {verbs: [create, update], apiGroups: [weir.net], resources: [weirclaims]}
@@ -157,7 +162,7 @@ metadata: {name: weir-operator, namespace: kube-system}
 rules:
 - {verbs: [get, update], apiGroups: [""], resources: [secrets], resourceNames: [weir-operator-webhook]}
 - {verbs: [create], apiGroups: [coordination.k8s.io], resources: [leases]}
-- {verbs: [get, update, patch], apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [weir-operator]}
+- {verbs: [get, update, patch, delete], apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [weir-operator]}
 - {verbs: [list, watch], apiGroups: [""], resources: [pods]}
 ---
 # Source: weir/templates/rbac.yaml

@@ -14,6 +14,7 @@ import (
 
 // setOwners makes the Lease and the CRDs of Weir's state dependents of a ClusterRole, so that Kubernetes
 // deletes them after an uninstall. The CRDs of pools and policies get no owner: users write their objects.
+// Some API servers let it set an owner only if it may also delete the object.
 func (o *operator) setOwners(ctx context.Context, client *k8s.Client) error {
 	adopt, err := ownedBy(ctx, client, o.ownerRole)
 	if err != nil {

@@ -5,7 +5,7 @@ kind: ClusterRole
 metadata: {name: weir-history}
 rules:
 - {verbs: [get, list, watch, create, update, patch, delete], apiGroups: [weir.net], resources: [weirhistories]}
-- {verbs: [get, create, patch], apiGroups: [apiextensions.k8s.io], resources: [customresourcedefinitions], resourceNames: [weirhistories.weir.net]}
+- {verbs: [get, create, patch, delete], apiGroups: [apiextensions.k8s.io], resources: [customresourcedefinitions], resourceNames: [weirhistories.weir.net]}
 - {verbs: [get], apiGroups: [rbac.authorization.k8s.io], resources: [clusterroles], resourceNames: [weir-history]}
 - {verbs: [get, list, watch], apiGroups: [""], resources: [nodes]}
 ---

@@ -51,6 +51,11 @@ rules:
   apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   resourceNames: [weirnodes.weir.net, weirpools.weir.net, weiridentities.weir.net, weirclaims.weir.net, weirendpointslices.weir.net]
+# With the admission plugin OwnerReferencesPermissionEnforcement, only those who may delete an object can give it an owner.
+- verbs: [delete]
+  apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  resourceNames: [weirnodes.weir.net, weiridentities.weir.net, weirclaims.weir.net, weirendpointslices.weir.net]
 - {verbs: [list, watch], apiGroups: [weir.net], resources: [weirnodes, weirpools]}
 - {verbs: [list, delete], apiGroups: [weir.net], resources: [weirnodes, weiridentities, weirclaims, weirendpointslices]}
 - {verbs: [create, update], apiGroups: [weir.net], resources: [weirclaims]}
@@ -80,7 +85,7 @@ rules:
 {{- end }}
 {{- if or .Values.operator.taints (include "weir.ownKinds" .) (include "weir.loadBalancer" .) }}
 - {verbs: [create], apiGroups: [coordination.k8s.io], resources: [leases]}
-- {verbs: [get, update, patch], apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [weir-operator]}
+- {verbs: [get, update, patch, delete], apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [weir-operator]}
 {{- end }}
 {{- if or .Values.operator.taints (include "weir.historyDays" .) }}
 - {verbs: [list, watch], apiGroups: [""], resources: [pods]}
