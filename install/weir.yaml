@@ -190,6 +190,7 @@ spec:
   template:
     metadata:
       annotations:
+        cluster-autoscaler.kubernetes.io/enable-ds-eviction: "false"
         kubectl.kubernetes.io/default-container: agent
         weir.dev/settings: 445ce0713ea41e6f0dfeafe9d110c2cf9b9fbc4194f903dedb35349654cb0176
       labels:
@@ -205,7 +206,10 @@ spec:
         nodeAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
             nodeSelectorTerms:
-            - matchExpressions: [{key: weir.dev/uninstall, operator: NotIn, values: ["true"]}]
+            - matchExpressions:
+              - {key: weir.dev/uninstall, operator: NotIn, values: ["true"]}
+              - {key: eks.amazonaws.com/compute-type, operator: NotIn, values: [fargate]}
+              - {key: type, operator: NotIn, values: [virtual-kubelet]}
       initContainers:
       - name: install-cni
         image: "localhost/weir:0.7.0-dev"
@@ -280,6 +284,8 @@ spec:
   updateStrategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: 0, maxSurge: 1}}
   template:
     metadata:
+      annotations:
+        cluster-autoscaler.kubernetes.io/enable-ds-eviction: "false"
       labels:
         app.kubernetes.io/name: weir-proxy
     spec:
@@ -292,7 +298,10 @@ spec:
         nodeAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
             nodeSelectorTerms:
-            - matchExpressions: [{key: weir.dev/uninstall, operator: NotIn, values: ["true"]}]
+            - matchExpressions:
+              - {key: weir.dev/uninstall, operator: NotIn, values: ["true"]}
+              - {key: eks.amazonaws.com/compute-type, operator: NotIn, values: [fargate]}
+              - {key: type, operator: NotIn, values: [virtual-kubelet]}
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 610 # open connections get ten minutes
       containers:
@@ -342,6 +351,12 @@ spec:
       tolerations: [{operator: Exists}]
       nodeSelector: {kubernetes.io/os: linux, weir.dev/uninstall: "true"}
       affinity:
+        nodeAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms:
+            - matchExpressions:
+              - {key: eks.amazonaws.com/compute-type, operator: NotIn, values: [fargate]}
+              - {key: type, operator: NotIn, values: [virtual-kubelet]}
         podAntiAffinity: # wait until the pods of agent and proxy have gone
           requiredDuringSchedulingIgnoredDuringExecution:
           - topologyKey: kubernetes.io/hostname

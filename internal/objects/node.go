@@ -112,6 +112,7 @@ func podCIDRs(d k8s.Document, spec corev1.NodeSpec) (out []netip.Prefix, err err
 }
 
 // ServerlessKind names the kind of a Node that is no machine and so runs no agent, by its labels. It is empty for others.
+// The chart's weir.onlyMachines must have the same labels.
 func ServerlessKind(labels map[string]string) string {
 	switch {
 	case labels["eks.amazonaws.com/compute-type"] == "fargate":

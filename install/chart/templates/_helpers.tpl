@@ -11,6 +11,12 @@ imagePullSecrets:
 {{- end }}
 {{- end }}
 
+{{/* Excludes the Nodes that claim to be Linux machines but are none. A pod would stay pending there, and stop each rollout. */}}
+{{- define "weir.onlyMachines" -}}
+- {key: eks.amazonaws.com/compute-type, operator: NotIn, values: [fargate]}
+- {key: type, operator: NotIn, values: [virtual-kubelet]}
+{{- end }}
+
 {{/* The nodes of agent and proxy. */}}
 {{- define "weir.nodes" -}}
 priorityClassName: system-node-critical
@@ -20,7 +26,19 @@ affinity:
   nodeAffinity:
     requiredDuringSchedulingIgnoredDuringExecution:
       nodeSelectorTerms:
-      - matchExpressions: [{key: weir.dev/uninstall, operator: NotIn, values: ["true"]}]
+      - matchExpressions:
+        - {key: weir.dev/uninstall, operator: NotIn, values: ["true"]}
+        {{- include "weir.onlyMachines" . | nindent 8 }}
+{{- end }}
+
+{{/* The annotation that keeps a pod until its node is gone. The cluster autoscaler would evict it together with the workloads. */}}
+{{- define "weir.outlastsWorkloads" -}}
+cluster-autoscaler.kubernetes.io/enable-ds-eviction: "false"
+{{- end }}
+
+{{/* Not empty if the templates can read the cluster. They can in an install or upgrade by Helm or Flux, but not in "helm template". */}}
+{{- define "weir.seesCluster" -}}
+{{- if lookup "v1" "Namespace" "" "kube-system" }}true{{ end }}
 {{- end }}
 
 {{/* The labels and annotations of a pod. The arguments are its name, the values of its part, and the chart's annotations. The chart's keys win. */}}

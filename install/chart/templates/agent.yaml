@@ -15,6 +15,7 @@ spec:
     metadata:
       {{- /* New settings restart the agents. */}}
       {{- $annotations := dict "kubectl.kubernetes.io/default-container" "agent" "weir.dev/settings" (include "weir.settings" . | sha256sum) }}
+      {{- $_ := merge $annotations (include "weir.outlastsWorkloads" . | fromYaml) }}
       {{- if .Values.metrics.enabled }}
       {{- $_ := merge $annotations (dict "prometheus.io/scrape" "true" "prometheus.io/port" (toString .Values.metrics.agentPort)) }}
       {{- end }}

@@ -9,7 +9,7 @@ spec:
   updateStrategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: 0, maxSurge: {{ .Values.agent.maxUnavailable }}}}
   template:
     metadata:
-      {{- include "weir.podMetadata" (list "weir-proxy" .Values.proxy dict) | nindent 6 }}
+      {{- include "weir.podMetadata" (list "weir-proxy" .Values.proxy (include "weir.outlastsWorkloads" . | fromYaml)) | nindent 6 }}
     spec:
       {{- include "weir.pod" . | nindent 6 }}
       {{- include "weir.nodes" . | nindent 6 }}

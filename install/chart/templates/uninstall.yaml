@@ -15,13 +15,20 @@ spec:
       tolerations: [{operator: Exists}]
       {{- if include "weir.chained" . }}
       nodeSelector: {{ merge (dict "kubernetes.io/os" "linux" "weir.dev/uninstall" "true") .Values.agent.nodeSelector | toJson }}
+      {{- else }}
+      nodeSelector: {kubernetes.io/os: linux, weir.dev/uninstall: "true"}
+      {{- end }}
       affinity:
+        nodeAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms:
+            - matchExpressions:
+              {{- include "weir.onlyMachines" . | nindent 14 }}
+      {{- if include "weir.chained" . }}
         podAntiAffinity: # wait until the agent has gone; the proxy serves until the cleanup has ended the redirects
           requiredDuringSchedulingIgnoredDuringExecution:
           - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app.kubernetes.io/name: weir}}}
       {{- else }}
-      nodeSelector: {kubernetes.io/os: linux, weir.dev/uninstall: "true"}
-      affinity:
         podAntiAffinity: # wait until the pods of agent and proxy have gone
           requiredDuringSchedulingIgnoredDuringExecution:
           - topologyKey: kubernetes.io/hostname
