@@ -72,7 +72,7 @@ func TestTheChainedChartOnAnAPIServer(t *testing.T) {
 
 	s.Apply(`{apiVersion: v1, kind: ConfigMap, metadata: {name: weir, namespace: kube-system}, data: {weir.yaml: "ipam: kubernetes"}}`)
 	assert.Contains(t, template(true), "there is no plugin to follow")
-	s.Apply(mustRender(t, chainedValues))
+	s.Apply(mustRender(t, chainedValues+"\nchained: {uninstallHook: always}"))
 	assert.Contains(t, template(false), "add --reuse-values")
 
 	// The test plays the controller of DaemonSets.

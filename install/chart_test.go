@@ -12,12 +12,14 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	appsv1 "k8s.io/api/apps/v1"
 	"sigs.k8s.io/yaml"
 
 	agent "github.com/weirnet/weir/daemon/cmd"
 	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/version"
+	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
@@ -166,9 +168,28 @@ func TestANewInstallationGetsTheStoreCRDWhereItCanWork(t *testing.T) {
 	} {
 		out, err := render(t, "", option)
 		require.NoError(t, err, out)
-		for _, part := range []string{"identity-store: crd", "keep-local-store: true", "snat-forwarded-clients: true", "--own-kinds", "name: weir-own-node"} {
+		for _, part := range []string{"identity-store: crd", "keep-local-store: true", "--own-kinds", "name: weir-own-node"} {
 			assert.Equal(t, crd, strings.Contains(out, part), "%s: %s", option, part)
 		}
+	}
+}
+
+func TestOnlyAnUpgradeLeavesOutsideClientsAsNodes(t *testing.T) {
+	const setting = "snat-forwarded-clients: true"
+	for _, values := range []string{"", "identityStore: crd", "identityStore: local", etcdValues, "operator: {replicas: 0}"} {
+		assert.Contains(t, mustRender(t, values), setting, values)
+
+		out, err := render(t, values, "--is-upgrade")
+		require.NoError(t, err, out)
+		assert.NotContains(t, out, setting, values)
+	}
+}
+
+func TestTheAutoscalerLeavesAgentAndProxyUntilTheNodeIsGone(t *testing.T) {
+	for _, name := range []string{"weir", "weir-proxy"} {
+		var set appsv1.DaemonSet
+		box.Manifest(t, "DaemonSet", name, &set)
+		assert.Equal(t, "false", set.Spec.Template.Annotations["cluster-autoscaler.kubernetes.io/enable-ds-eviction"], name)
 	}
 }
 

@@ -9,7 +9,8 @@
 // licenses.sh collects the licences for all of them. publish.sh pushes a release to a registry ("make publish"), and site.sh builds the manual ("make docs").
 // go.sh, debs.sh and tool.sh install Go, Debian packages and build tools ("make deps").
 //
-// An upgrade reads the installed identity store from the ConfigMap weir.
+// An upgrade reads the installed identity store from the ConfigMap weir. A rendering that cannot read the cluster
+// may be applied by any tool, so it has no hook.
 //
 // # Neighbours
 //

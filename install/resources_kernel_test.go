@@ -62,7 +62,7 @@ func TestNoDefaultRequestOfAnyContainerExceedsItsLimit(t *testing.T) {
 	want := corev1.ResourceList{"cpu": resource.MustParse("1m"), "memory": resource.MustParse("1Mi")}
 	limited := map[string]bool{}
 	for _, parts := range []string{
-		"chained.enabled=true,ui.enabled=true",
+		"chained.enabled=true,chained.uninstallHook=always,ui.enabled=true",
 		"loadBalancer.enabled=true,identityStore=etcd,agent.settings.etcd-endpoints={https://192.0.2.1}",
 	} {
 		out, err := render(t, limitEveryPart(t, "{cpu: 1m, memory: 1Mi}"), "--set="+parts)

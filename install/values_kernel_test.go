@@ -77,7 +77,7 @@ func TestEveryPodGetsTheGivenMetadataEnvironmentAndDigest(t *testing.T) {
 	const part = `podLabels: {team: "a: b", app.kubernetes.io/name: other}, podAnnotations: {note: "1"}, extraEnv: [{name: X, value: "{{ y }}"}]`
 	digest := "sha256:" + strings.Repeat("a", 64)
 	pods := map[string]corev1.PodSpec{}
-	for document := range strings.SplitSeq(mustRender(t, strings.ReplaceAll(`{chained: {enabled: true}, image: {digest: "`+digest+`"},
+	for document := range strings.SplitSeq(mustRender(t, strings.ReplaceAll(`{chained: {enabled: true, uninstallHook: always}, image: {digest: "`+digest+`"},
   agent: {PART}, proxy: {PART}, relay: {PART, enabled: true, resources: {limits: {memory: 1Gi}}},
   operator: {PART, affinity: {podAntiAffinity: {}}}}`, "PART", part)), "\n---\n") {
 		var object struct {

@@ -31,7 +31,8 @@ spec: {endpointSelector: {}, ingress: [{fromEndpoints: [{}], authentication: {mo
 
 // chainedOperator applies the chart with further values, and runs its operator until the end of the step.
 func (c cluster) chainedOperator(values string) (log string) {
-	chart, err := c.tool(c.Context(), "helm", "template", "weir", chartDir, "--namespace=kube-system", "--kube-version=1.34.0", "--set=chained.enabled=true,"+values).Output()
+	chart, err := c.tool(c.Context(), "helm", "template", "weir", chartDir, "--namespace=kube-system", "--kube-version=1.34.0",
+		"--set=chained.enabled=true,chained.uninstallHook=always,"+values).Output()
 	require.NoError(c, err)
 	const service = "service: {name: weir-operator, namespace: kube-system, path: /validate}"
 	c.Apply(strings.Replace(string(chart), service, "url: 'https://127.0.0.1:9443/validate'", 1))

@@ -10,6 +10,7 @@ chained:
   enabled: false
   mode: ""              # audit or enforce; empty: audit
   enforceNamespaces: [] # enforced although the mode is audit
+  uninstallHook: auto   # or never; always: also in "helm template", where applying it uninstalls Weir
 
 # Encryption between nodes: wireguard, migrate or "off"; empty: off. It needs podCIDRs and implies vxlan; see docs/encryption.md.
 encryption: ""
@@ -48,12 +49,10 @@ ipam: kubernetes
 
 # How nodes learn each other's pods. crd: the agents publish them in the API server. local: from the status of Pods, which is later.
 # etcd: by the etcd in agent.settings.etcd-endpoints, with ca.crt, tls.crt and tls.key of the Secret weir-etcd.
-# Not set: "helm upgrade" keeps the store. A new installation gets crd, or local without an operator or before Kubernetes 1.31.
-# "helm template" and Argo CD cannot see the installed store, so there only new nodes get crd.
+# Not set: an upgrade keeps the store, and a new installation usually gets crd; see docs/kubernetes.md.
 # identityStore: crd
 
-# In chained mode, each agent replaces these two defaults by the folders that its containerd uses. Any other value wins,
-# also a default with a slash at its end.
+# In chained mode, each agent replaces these two defaults by the folders that its containerd uses. Any other value wins.
 cni:
   binDir: /opt/cni/bin
   confDir: /etc/cni/net.d

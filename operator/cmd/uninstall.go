@@ -23,7 +23,7 @@ import (
 
 // newUninstall is hidden because only the chart's hook may run it: without chained mode, it would cut all pods off.
 func newUninstall() *cobra.Command {
-	var kubeconfig, namespace string
+	var kubeconfig, namespace, marker string
 	var limit time.Duration
 	c := &cobra.Command{
 		Use:    "uninstall",
@@ -41,6 +41,13 @@ func newUninstall() *cobra.Command {
 				return err
 			}
 
+			end := time.Now().Add(limit)
+			if marker != "" {
+				if err := requireNoMarker(c.Context(), client, namespace, marker, end); err != nil {
+					return fmt.Errorf("nothing was removed: %w", err)
+				}
+			}
+
 			defer func() { // also if only some nodes are clean; a failure must not keep Weir installed
 				if err := clearStatus(c.Context(), config, client); err != nil {
 					c.PrintErrf("policies may still have the condition Enforced: %v; remove it with kubectl edit --subresource=status\n", err)
@@ -48,7 +55,7 @@ func newUninstall() *cobra.Command {
 			}()
 
 			daemonSets := client.Resource(schema.GroupVersionResource{Group: "apps", Version: "v1", Resource: "daemonsets"}).Namespace(namespace)
-			for end := time.Now().Add(limit); ; {
+			for {
 				err := cleanNodes(c.Context(), daemonSets)
 				if err == nil {
 					stopCleanup(c.Context(), daemonSets, min(time.Until(end), 20*time.Second))
@@ -64,8 +71,26 @@ func newUninstall() *cobra.Command {
 
 	c.Flags().StringVar(&kubeconfig, "kubeconfig", "", "file with the API server's address and credentials; empty: use the pod's service account")
 	c.Flags().StringVar(&namespace, "namespace", "kube-system", "namespace of the agents")
+	c.Flags().StringVar(&marker, "unless-configmap", "", "fail and remove nothing if this ConfigMap exists")
 	c.Flags().DurationVar(&limit, "timeout", 4*time.Minute, "how long to wait for the nodes; Helm waits five minutes")
 	return c
+}
+
+// requireNoMarker fails unless the API server says that a ConfigMap does not exist. It asks until end, because the
+// hook's rights are new and may not be in force yet.
+func requireNoMarker(ctx context.Context, client dynamic.Interface, namespace, name string, end time.Time) error {
+	configMaps := client.Resource(schema.GroupVersionResource{Version: "v1", Resource: "configmaps"}).Namespace(namespace)
+	for {
+		switch _, err := configMaps.Get(ctx, name, metav1.GetOptions{}); {
+		case apierrors.IsNotFound(err):
+			return nil
+		case err == nil:
+			return fmt.Errorf(`the ConfigMap %s shows that Helm's hooks were applied as ordinary objects; render the chart with `+
+				`chained.uninstallHook=never, and before "helm uninstall" run: kubectl -n %s delete configmap %[1]s`, name, namespace)
+		case time.Now().After(end) || !wait.Sleep(ctx, time.Second):
+			return fmt.Errorf(`read the ConfigMap %s: %w; repeat "helm uninstall"`, name, err)
+		}
+	}
 }
 
 // cleanNodes replaces the agents by the pods of weir-uninstall. It fails until all of those are ready, and may be repeated.

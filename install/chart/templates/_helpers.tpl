@@ -140,6 +140,17 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{- if eq (get (include "weir.givenSettings" . | fromJson) "chained" | toString) "true" }}true{{ end }}
 {{- end }}
 
+{{/*
+"auto" or "always" if the hook of an uninstall is rendered. Outside Helm it would do harm: kubectl starts it at once,
+and Argo CD also runs it when an Application is deleted without its resources.
+*/}}
+{{- define "weir.uninstallHook" -}}
+{{- if include "weir.chained" . }}
+{{- $when := (.Values.chained | default dict).uninstallHook | default "auto" }}
+{{- if or (eq $when "always") (and (eq $when "auto") (include "weir.seesCluster" .)) }}{{ $when }}{{ end }}
+{{- end }}
+{{- end }}
+
 {{/* Not empty if Weir assigns and announces load balancer addresses. With --reuse-values, the value may be missing. */}}
 {{- define "weir.loadBalancer" -}}
 {{- if (.Values.loadBalancer | default dict).enabled }}true{{ end }}
@@ -218,15 +229,14 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{- $_ := set $settings "identity-store" $store }}
 {{- end }}
 {{- $installed := lookup "v1" "ConfigMap" .Release.Namespace "weir" | dig "data" "weir.yaml" "" | fromYaml }}
-{{- $seesCluster := lookup "v1" "Namespace" "" "kube-system" }}
 {{- if and (eq $store "crd") (not .Values.identityStore) (not (hasKey .Values.agent.settings "identity-store")) }}
 {{- /* A rendering that cannot see the cluster may be applied to an installation with local. */}}
-{{- if or (get $installed "keep-local-store") (not $seesCluster) }}
+{{- if or (get $installed "keep-local-store") (not (include "weir.seesCluster" .)) }}
 {{- $_ := set $settings "keep-local-store" true }}
 {{- end }}
 {{- end }}
 {{- /* An upgrade must not turn this on, because former agents deny that source during the rollout. */}}
-{{- $isNew := and (not $installed) (not .Release.IsUpgrade) (or $seesCluster (get $settings "keep-local-store")) }}
+{{- $isNew := and (not $installed) (not .Release.IsUpgrade) }}
 {{- if and .Values.kubeProxy (or $isNew (get $installed "snat-forwarded-clients")) }}
 {{- $_ := set $settings "snat-forwarded-clients" true }}
 {{- end }}

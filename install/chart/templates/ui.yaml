@@ -55,7 +55,7 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: weir-ui}
 subjects: [{{ toJson $account }}]
 {{- $namespaces := list }}
 {{- range $clients }}{{ $namespaces = append $namespaces .namespace }}{{ end }}
-{{- $seesCluster := lookup "v1" "Namespace" "" "kube-system" }}
+{{- $seesCluster := include "weir.seesCluster" . }}
 {{- range $namespace := uniq $namespaces }}
 {{- if and $seesCluster (ne $namespace $.Release.Namespace) (not (lookup "v1" "Namespace" "" $namespace)) }}
 {{- fail (printf "ui.allowFrom names the namespace %s, which does not exist; create it first, or remove the entry" $namespace) }}

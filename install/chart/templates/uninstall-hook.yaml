@@ -1,5 +1,6 @@
-{{- if include "weir.chained" . }}
+{{- if include "weir.uninstallHook" . }}
 {{- $hook := dict "helm.sh/hook" "pre-delete" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed" }}
+{{- $guarded := eq (include "weir.uninstallHook" .) "auto" }}
 {{- $metadata := dict "name" "weir-uninstall" "namespace" .Release.Namespace "annotations" $hook }}
 # "helm uninstall" first runs the DaemonSet weir-uninstall on all nodes. The rights for that exist only meanwhile.
 apiVersion: v1
@@ -12,12 +13,24 @@ metadata: {{ toJson $metadata }}
 rules:
 - {verbs: [delete], apiGroups: [apps], resources: [daemonsets], resourceNames: [weir]}
 - {verbs: [patch], apiGroups: [apps], resources: [daemonsets], resourceNames: [weir-uninstall]}
+- {verbs: [get], apiGroups: [""], resources: [configmaps], resourceNames: [weir-rendered]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata: {{ toJson $metadata }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: weir-uninstall}
 subjects: [{kind: ServiceAccount, name: weir-uninstall, namespace: {{ .Release.Namespace }}}]
+{{- if $guarded }}
+---
+# Helm creates this only when the Job has ended. So if the Job finds it, the hooks were applied as ordinary objects,
+# for example from "helm template --dry-run=server", and it removes nothing.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: weir-rendered
+  namespace: {{ .Release.Namespace }}
+  annotations: {{ merge (dict "helm.sh/hook-weight" "2") $hook | toJson }}
+{{- end }}
 ---
 apiVersion: batch/v1
 kind: Job
@@ -51,7 +64,13 @@ spec:
       securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532}
       containers:
       - name: uninstall
-        command: [weir-operator, uninstall, --namespace={{ .Release.Namespace }}]
+        command:
+        - weir-operator
+        - uninstall
+        - --namespace={{ .Release.Namespace }}
+        {{- if $guarded }}
+        - --unless-configmap=weir-rendered
+        {{- end }}
         {{- include "weir.container" . | nindent 8 }}
         {{- with include "weir.operatorEnv" . }}
         env:

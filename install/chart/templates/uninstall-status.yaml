@@ -1,4 +1,4 @@
-{{- if include "weir.chained" . }}
+{{- if include "weir.uninstallHook" . }}
 {{- $hook := dict "helm.sh/hook" "pre-delete" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed" }}
 {{- $metadata := dict "name" "weir-uninstall-status" "annotations" $hook }}
 # The hook of "helm uninstall" removes the condition Enforced from the policies.
