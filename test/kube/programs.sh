@@ -216,8 +216,8 @@ if [ -z "$newest" ] && installed micromamba; then
 	cached kubernetes "${packages[*]}"
 else
 	installed etcd etcdctl || cached etcd "$(cat /etc/os-release)"
-	commands=(kube-apiserver kube-controller-manager kubectl kube-proxy)
-	[[ ${1:-} != node && -z $newest ]] || commands+=(kube-scheduler kubelet kubeadm)
+	commands=(kube-apiserver kube-controller-manager kube-scheduler kubectl kube-proxy)
+	[[ ${1:-} != node && -z $newest ]] || commands+=(kubelet kubeadm)
 	if [ -n "$newest" ] || ! installed "${commands[@]}"; then
 		cached from_module "${commands[*]} $(cat upstream/go.sum)"
 	fi
