@@ -12,14 +12,12 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	appsv1 "k8s.io/api/apps/v1"
 	"sigs.k8s.io/yaml"
 
 	agent "github.com/weirnet/weir/daemon/cmd"
 	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/version"
-	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
@@ -186,10 +184,10 @@ func TestOnlyAnUpgradeLeavesOutsideClientsAsNodes(t *testing.T) {
 }
 
 func TestTheAutoscalerLeavesAgentAndProxyUntilTheNodeIsGone(t *testing.T) {
-	for _, name := range []string{"weir", "weir-proxy"} {
-		var set appsv1.DaemonSet
-		box.Manifest(t, "DaemonSet", name, &set)
-		assert.Equal(t, "false", set.Spec.Template.Annotations["cluster-autoscaler.kubernetes.io/enable-ds-eviction"], name)
+	for _, template := range []string{"agent.yaml", "proxy.yaml"} {
+		out, err := render(t, "", "--show-only=templates/"+template)
+		require.NoError(t, err, out)
+		assert.Contains(t, out, `cluster-autoscaler.kubernetes.io/enable-ds-eviction: "false"`, template)
 	}
 }
 
