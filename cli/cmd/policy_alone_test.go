@@ -12,6 +12,7 @@ import (
 
 const (
 	judgedAlone = "judged alone because"
+	onlyUnread  = "no rule that was read has changed; 1 changed file not read"
 	gateOnOpens = "ci base head --fail-on-diff opens"
 	needsValue  = "{apiVersion: v1, kind: Secret, metadata: {name: s}, stringData: {key: '{{ required \"give a key\" .Values.key }}'}}"
 )
@@ -66,7 +67,7 @@ func TestAChangeOfAnOmittedChartOfACollectionIsExplained(t *testing.T) {
 
 func TestRandomNamesAreEqualOnBothSides(t *testing.T) {
 	inCopyOf(t, "random-name")
-	policySays(t, "ci base head --fail-on-diff any", exitOK, "nothing differs")
+	policySays(t, "ci base head --fail-on-diff any", exitOK, onlyUnread)
 
 	job := func(name string) string {
 		return "---\napiVersion: batch/v1\nkind: Job\nmetadata:\n  name: j-" + name + "\n  namespace: shop\n" +
@@ -76,7 +77,7 @@ func TestRandomNamesAreEqualOnBothSides(t *testing.T) {
 		"{{ range until 2 }}\n" + job("{{ randAlpha 6 | lower }}") + "{{ end }}"
 	write(t, "base/templates/more.yaml", names)
 	write(t, "head/templates/more.yaml", names)
-	policySays(t, "ci base head --fail-on-diff any", exitOK, "9 pods", "nothing differs")
+	policySays(t, "ci base head --fail-on-diff any", exitOK, "9 pods", onlyUnread)
 }
 
 func TestAJobWithANewNameOpensNothing(t *testing.T) {
@@ -214,9 +215,9 @@ func TestAHarmlessChangeOfAFailingChartPasses(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inChange(t, failingChart, edited)
-			policySays(t, "ci base head --fail-on-diff any", exitOK, "give a key", "nothing differs")
-			policySays(t, "ci base head --fail-on-diff any --new-only", exitOK, "nothing differs")
-			policySays(t, "diff base head", exitOK, "nothing differs")
+			policySays(t, "ci base head --fail-on-diff any", exitOK, "give a key", onlyUnread)
+			policySays(t, "ci base head --fail-on-diff any --new-only", exitOK, onlyUnread)
+			policySays(t, "diff base head", exitOK, onlyUnread)
 		})
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/owenrumney/go-sarif/v3/pkg/report/v210/sarif"
 
 	"github.com/weirnet/weir/cli/internal/ci"
+	"github.com/weirnet/weir/internal/offline/rulediff"
 	"github.com/weirnet/weir/pkg/offline/lint"
 	"github.com/weirnet/weir/pkg/offline/render"
 	"github.com/weirnet/weir/pkg/offline/simulate"
@@ -40,28 +41,68 @@ func stepListing(s ci.Step) string {
 			return unicode.ReplacementChar
 		}
 		return r
-	}, failures.String()+variantsText(s.Variants)+aloneText(s.Alone)+environmentsText(s.Environments)+notes.String())
+	}, failures.String()+variantsText(s.Variants)+aloneText(s.Alone)+environmentsText(s.Environments)+unreadText(s.Unread)+notes.String())
+}
+
+// ruleLines prints each change below its heading, with at most so many peers, ports, and lines of a text.
+func ruleLines(rules []rulediff.Change, most int) (lines []string) {
+	heading := ""
+	for _, c := range rules {
+		if c.Heading() != heading {
+			heading = c.Heading()
+			lines = append(lines, spell.Printable(heading))
+		}
+
+		words := c.Words(most)
+		for _, line := range words[:min(len(words), 2*most)] {
+			lines = append(lines, "  "+spell.Printable(strings.ReplaceAll(line, "\t", " ")))
+		}
+		if more := len(words) - 2*most; more > 0 {
+			lines = append(lines, "  and "+spell.Count(more, "more line"))
+		}
+	}
+	return lines
+}
+
+// rulesText indents every line, because scripts take each other one for a change of a verdict.
+func rulesText(rules []rulediff.Change) string {
+	var b strings.Builder
+	for _, line := range ruleLines(rules, 20) {
+		b.WriteString("    " + line + "\n")
+	}
+	return b.String()
+}
+
+func unreadText(files []string) string {
+	if len(files) == 0 {
+		return ""
+	}
+	return "changed, but not read: " + spell.Printable(spell.FirstFew(files, 10)) + "\n"
 }
 
 // variantsText prints the differences of charts below the values with which they were rendered.
 func variantsText(all []ci.VariantDiff) string {
 	var b strings.Builder
 	for _, v := range all {
-		values := v.Values
-		if v.ValuesFile != "" {
-			values = append([]string{v.ValuesFile}, values...)
-		}
-		b.WriteString(spell.Printable("the chart " + v.Chart + ", rendered with " + cmp.Or(strings.Join(values, ", "), "its own values")))
-		if len(v.LeftOut) > 0 {
-			b.WriteString(spell.Printable("; left out because they fail: " + spell.FirstFew(v.LeftOut, 3)))
-		}
-		b.WriteByte('\n')
-
+		b.WriteString(variantHeading(v) + "\n")
 		for line := range strings.Lines(changesText(v.Diff)) {
 			b.WriteString("  " + line)
 		}
 	}
 	return b.String()
+}
+
+func variantHeading(v ci.VariantDiff) string {
+	values := v.Values
+	if v.ValuesFile != "" {
+		values = append([]string{v.ValuesFile}, values...)
+	}
+
+	text := "the chart " + v.Chart + ", rendered with " + cmp.Or(strings.Join(values, ", "), "its own values")
+	if len(v.LeftOut) > 0 {
+		text += "; left out because they fail: " + spell.FirstFew(v.LeftOut, 3)
+	}
+	return spell.Printable(text)
 }
 
 // aloneText prints the differences of each file that was judged alone, below its assumptions.
@@ -134,6 +175,9 @@ func stepDetails(s ci.Step) string {
 // text prints the details of all steps, and ends with one line for each.
 func (r ciReport) text(w io.Writer) error {
 	b := bufio.NewWriter(w)
+	if len(r.Rules) > 0 {
+		fmt.Fprintf(b, "== changed rules\n%s\n", rulesText(r.Rules))
+	}
 	for _, s := range r.Steps {
 		if text := stepDetails(s); text != "" {
 			fmt.Fprintf(b, "== %s\n%s\n", s.Name, text)
@@ -209,45 +253,4 @@ func unjudgedObjects(s ci.Step) (remarks []ci.Remark) {
 		}
 	}
 	return remarks
-}
-
-// maxListing limits the bytes of a step in Markdown. With the differences, the summary
-// then fits into a comment on GitHub (65,536 characters).
-const maxListing = 6000
-
-// codeBlock indents a listing for Markdown, and cuts a long one.
-func codeBlock(text string) string {
-	text = "    " + strings.NewReplacer("\n", "\n    ", "\r", "").Replace(text)
-	if len(text) > maxListing {
-		return strings.ToValidUTF8(text[:maxListing], "") + "\n\nThe output of the command has the rest."
-	}
-	return text
-}
-
-// markdown writes the summary for a pull request. Text from the user's files stands only
-// in indented code blocks, which no text can end.
-func (r ciReport) markdown(w io.Writer) error {
-	b := bufio.NewWriter(w)
-	fmt.Fprintf(b, "## Network policy checks: %s\n\n| Step | Result | Summary |\n| --- | --- | --- |\n", r.Result)
-	for _, s := range r.Steps {
-		result := s.Result
-		if result == ci.Failed || result == ci.Error {
-			result = "**" + result + "**"
-		}
-		fmt.Fprintf(b, "| %s | %s | %s |\n", s.Name, result, s.Summary)
-	}
-	b.WriteString(openingsMarkdown(r.Steps...))
-
-	for _, s := range r.Steps {
-		if text := strings.TrimSpace(errorLine(s) + stepListing(s)); text != "" {
-			fmt.Fprintf(b, "\n### %s\n\n%s\n", s.Name, codeBlock(text))
-		}
-		if s.Diff != nil && !s.Diff.Empty() {
-			b.WriteByte('\n')
-			if err := render.DiffMarkdown(b, *s.Diff); err != nil {
-				return err
-			}
-		}
-	}
-	return b.Flush()
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/weirnet/weir/cli/internal/peering"
 	"github.com/weirnet/weir/cli/internal/workspace"
 	"github.com/weirnet/weir/internal/offline/gate"
+	"github.com/weirnet/weir/internal/offline/rulediff"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/offline/lint"
 	"github.com/weirnet/weir/pkg/offline/render"
@@ -85,15 +86,25 @@ func (a *app) policyDiff() *cobra.Command {
 // diffAnswer is the answer of "weir policy diff".
 type diffAnswer struct {
 	simulate.Difference
-	NotJudged []ci.Remark      `json:"notJudged,omitempty"`
-	Alone     []ci.AloneDiff   `json:"judgedAlone,omitempty"`
-	Variants  []ci.VariantDiff `json:"withOtherValues,omitempty"`
+	NotJudged []ci.Remark       `json:"notJudged,omitempty"`
+	Alone     []ci.AloneDiff    `json:"judgedAlone,omitempty"`
+	Variants  []ci.VariantDiff  `json:"withOtherValues,omitempty"`
+	Rules     []rulediff.Change `json:"changedRules,omitempty"`
+	Unread    []string          `json:"unreadFiles,omitempty"`
 
 	headline string
 }
 
 func newDiffAnswer(d simulate.Difference, rest ci.Rest) diffAnswer {
-	return diffAnswer{Difference: d, NotJudged: rest.Remarks(lint.Warning), Alone: rest.Alone, Variants: rest.Variants, headline: rest.Headline(d)}
+	return diffAnswer{
+		Difference: d,
+		NotJudged:  rest.Remarks(lint.Warning),
+		Alone:      rest.Alone,
+		Variants:   rest.Variants,
+		Rules:      rest.ChangedRules(d, nil),
+		Unread:     rest.Unread,
+		headline:   rest.Headline(d),
+	}
 }
 
 // listing prints what the verdicts cannot show.
@@ -106,30 +117,23 @@ func (d diffAnswer) hasVerdicts() bool { return !d.Empty() || len(d.Rewritten) >
 
 func (d diffAnswer) text(w io.Writer) error {
 	if !d.hasVerdicts() {
-		_, err := fmt.Fprintln(w, d.listing()+d.headline)
+		_, err := fmt.Fprintln(w, rulesText(d.Rules)+d.listing()+d.headline)
 		return err
 	}
-	if _, err := io.WriteString(w, d.listing()); err != nil {
+	if _, err := io.WriteString(w, rulesText(d.Rules)+d.listing()); err != nil {
 		return err
 	}
 	return render.DiffText(w, d.Difference)
 }
 
 func (d diffAnswer) markdown(w io.Writer) error {
-	var b strings.Builder
-	if openings := openingsMarkdown(ci.Step{Diff: &d.Difference, Alone: d.Alone, Variants: d.Variants}); openings != "" {
-		b.WriteString(strings.TrimLeft(openings, "\n") + "\n")
-	}
-	if d.hasVerdicts() {
-		_ = render.DiffMarkdown(&b, d.Difference) // a Builder does not fail
-	} else {
-		b.WriteString("### Network policy: " + d.headline + "\n")
-	}
-	if listing := strings.TrimSpace(d.listing()); listing != "" {
-		b.WriteString("\n**Beyond these verdicts**\n\n" + codeBlock(listing) + "\n")
-	}
+	step := ci.Step{Name: "Beyond these verdicts", Diff: &d.Difference, Remarks: d.NotJudged, Alone: d.Alone, Variants: d.Variants, Unread: d.Unread}
 
-	_, err := io.WriteString(w, b.String())
+	text := rulesMarkdown(d.Rules)
+	if d.Empty() {
+		text += "\n### Network policy: " + d.headline + "\n"
+	}
+	_, err := io.WriteString(w, strings.TrimLeft(text+evidenceMarkdown(d.Rules, step), "\n"))
 	return err
 }
 
@@ -141,6 +145,12 @@ func (o *offline) readSides(args []string, forReplay bool, begin func(step strin
 		return nil, nil, rest, err
 	}
 	defer closePair(o.command, sides)
+	defer func() {
+		if err != nil && len(args) == 2 {
+			o.command.PrintErr(rulesText(sides.WrittenRules(o.command.Context())))
+		}
+	}()
+
 	if !forReplay {
 		sides.AcceptFailingCharts()
 	}
@@ -192,6 +202,7 @@ func (o *offline) checkComparable(sides *workspace.Pair, old, now *folder.Folder
 	for _, w := range warnings {
 		o.command.PrintErrln(w)
 	}
+	o.command.PrintErr(unreadText(rest.Unread))
 
 	// An empty folder asks what the policies do at all.
 	_, noFiles := filesource.Files(sides.Head.Path())

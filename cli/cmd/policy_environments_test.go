@@ -40,7 +40,11 @@ func TestTheGateComparesEveryEnvironmentThatAChangeTouches(t *testing.T) {
 			require.NotContains(t, policySays(t, "ci base head", exitOK, "-- "+c.environment+"\n", "deny becomes allow"), "nothing differs")
 			policySays(t, "ci base head --fail-on-diff opens --markdown -", exitNo, "| others | **failed** |", "deny becomes allow")
 			write(t, "head/"+c.file, "# a comment\n"+c.base[c.file])
-			policySays(t, "ci base head --fail-on-diff any", exitOK, "nothing differs")
+			says := "nothing differs"
+			if name == "values elsewhere" { // only their effect makes them an environment
+				says = onlyUnread
+			}
+			policySays(t, "ci base head --fail-on-diff any", exitOK, says)
 		})
 	}
 }

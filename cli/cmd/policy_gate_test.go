@@ -111,7 +111,8 @@ func TestNewOnlyFailsOnlyOnWhatTheChangeAdds(t *testing.T) {
 	const failing = "{apiVersion: weir.net/v1, kind: PolicyTest, metadata: {name: t}, expect: [{from: web, to: db, port: 1, verdict: deny}]}"
 	inChange(t, shopApp.with("app/policy.yaml", redundant).with("t.yaml", failing), tree{"crd.j2": "kind: CustomResourceDefinition\nnames:\n  kind: NetworkPolicy", "README.md": "A shop.", "README.md.gotmpl": "Set networkPolicy.enabled.", "app/policy.yaml": "# moved\n\n" + redundant})
 	policySays(t, "ci base head", exitNo, "WL303", "test      failed")
-	require.NotContains(t, policySays(t, "ci base head --new-only", exitOK, "1 more in BASE too"), "WL303")
+	require.NotContains(t, policySays(t, "ci base head --new-only", exitOK, "0 findings, 0 notes\n"), "WL303")
+	policySays(t, "ci base head --new-only -o json", exitOK, `"old": 1`)
 	write(t, "head/app/policy.yaml", redundant+strings.ReplaceAll(redundant, "db", "batch"))
 	policySays(t, "ci base head --new-only", exitNo, "1 finding,")
 	policySays(t, "ci base head --new-only --ignore WL303", exitOK)

@@ -200,7 +200,7 @@ func TestThePrintedEnvironmentDoesNotHideTheChangeOfAnother(t *testing.T) {
 		code          int
 		says          string
 	}{
-		"a tag":                      {values("new", "24"), values("old", "24"), exitOK, "nothing differs"},
+		"a tag":                      {values("new", "24"), values("old", "24"), exitOK, onlyUnread},
 		"both tags":                  {values("new", "24"), values("new", "24"), exitOK, "not compared"},
 		"a narrowing beside a tag":   {values("old", "25"), values("new", "24"), exitOK, "1 change not compared"},
 		"an opening":                 {values("old", "24"), values("old", "23"), exitNo, notJudged},
@@ -258,6 +258,6 @@ func TestAToolWithoutPoliciesStopsNothing(t *testing.T) {
 		"helmfile.yaml":     "releases: [{chart: oci://example.com/flux}]",
 	} {
 		inChange(t, shopApp, tree{file: text})
-		policySays(t, "ci base head --fail-on-diff any", exitOK, "nothing differs")
+		policySays(t, "ci base head --fail-on-diff any", exitOK, onlyUnread)
 	}
 }

@@ -127,7 +127,7 @@ func TestTheCommentLeadsWithTheOpeningsAndCountsThoseWithoutRoom(t *testing.T) {
 		return string(text)
 	}
 
-	require.Regexp(t, `\|\n\n### 1 opening\n\n    192.0.2.0/23 .* -> default/a89~ 1089/TCP.*deny becomes allow`, comment(1))
+	require.Regexp(t, `\|\n\n### 1 opening\n\n    192.0.2.0/23 .* -> pods with app=a89 in default 1089/TCP.*deny becomes allow`, comment(1))
 	require.Regexp(t, `(?s)### 90 openings.*no room for \d+ further openings`, comment(90))
 }
 

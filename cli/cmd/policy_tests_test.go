@@ -208,7 +208,9 @@ func TestDiffOfTwoFolders(t *testing.T) {
 	dir := copyShop(t, "policies.yaml", "- port: sql", "- port: 5400\n          endPort: 5431")
 	code, out, errOut = runWeir(t, "policy", "diff", shop, dir)
 	require.Equal(t, exitNo, code, errOut)
-	require.True(t, strings.HasPrefix(out, "shop/api -> shop/db 5432/TCP: allow becomes deny\n    was allow by NetworkPolicy shop/db ingress[0]"), out)
+	rules, verdicts, _ := strings.Cut(out, "removes allow of ingress from app=api, namespace=shop on sql/TCP\n")
+	require.Contains(t, rules, "adds allow of ingress from app=api, namespace=shop on 5400-5431/TCP\n")
+	require.True(t, strings.HasPrefix(verdicts, "shop/api -> shop/db 5432/TCP: allow becomes deny\n    was allow by NetworkPolicy shop/db ingress[0]"), out)
 	require.Contains(t, out, "\n    now deny by default deny, because the pod is selected by")
 	require.True(t, strings.HasSuffix(out, "\n### Network policy: 1 change: 1 newly denied\n\n**Newly denied**\n\n- `shop/api` -> `shop/db` `5432/TCP`: allow becomes deny\n"), out)
 

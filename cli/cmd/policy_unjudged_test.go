@@ -241,7 +241,7 @@ func TestNothingDiffersOnlyForASortThatCannotAlterAVerdict(t *testing.T) {
 		return "---\n{apiVersion: v1, kind: Secret, metadata: {name: a, labels: {app: " + value + "}}, stringData: {a: " + value + "}}\n"
 	}
 	inChange(t, guardedDB.with("a.yaml", customResource("Cluster", "spec: {image: v1}")+secret("a")),
-		tree{"a.yaml": customResource("Cluster", "spec: {image: v2, resources: {limits: {cpu: 1}}}") + secret("web"), "README.md": "client: db"})
+		tree{"a.yaml": customResource("Cluster", "spec: {image: v2, resources: {limits: {cpu: 1}}}") + secret("web")})
 	policySays(t, "ci base head --fail-on-diff any", exitOK, "nothing differs")
 
 	write(t, "head/a.yaml", customResource("Cluster", "spec: {image: v1, public: true}"))
@@ -258,8 +258,8 @@ func TestAChangeOfEncryptedValuesIsNamed(t *testing.T) {
 func TestAGateThatStopsStillShowsWhatItHasFound(t *testing.T) {
 	edits := tree{"r.yaml": releaseWith("networkPolicy: false"), "pods.yaml": webAndDB + strings.Replace(appNamed("batch"), "app:", "client: db, app:", 1)}
 	inChange(t, guardedDB.with("r.yaml", remoteRelease), edits)
-	for _, format := range []string{"", "--markdown -", "--junit -"} {
-		policySays(t, "ci base head "+format, exitFailed, "could not compare everything", "no pod becomes allow", "is remote, and changes values.networkPolicy")
+	for format, verdict := range map[string]string{"": "no pod becomes allow", "--markdown -": "allowed (new pod)", "--junit -": "no pod becomes allow"} {
+		policySays(t, "ci base head "+format, exitFailed, "could not compare everything", verdict, "is remote, and changes values.networkPolicy")
 	}
 }
 

@@ -39,8 +39,8 @@ func (g gate) initialize(t *testing.T, files map[string]string) string {
 	return string(text)
 }
 
-// allClear includes "not compared", by which the gate says that it sees no sign of an effect.
-var allClear = regexp.MustCompile(`nothing differs|^no verdict differs[^;]*(; (\d+ \w+ not compared|no policy was read))*$`)
+// allClear includes "not compared" and "not read", by which the gate says that it sees no sign of an effect.
+var allClear = regexp.MustCompile(`nothing differs|^no (verdict differs|rule that was read)[^;]*(; (\d+ \w+ not compared|\d+ changed \w+ not read|see the step others[^;]*|no policy was read))*$`)
 
 type answer struct {
 	code   int

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/weirnet/weir/cli/internal/workspace"
+	"github.com/weirnet/weir/internal/offline/rulediff"
 	"github.com/weirnet/weir/pkg/offline/lint"
 	"github.com/weirnet/weir/pkg/offline/render"
 	"github.com/weirnet/weir/pkg/offline/simulate"
@@ -20,6 +21,8 @@ type Rest struct {
 	NotJudged []source.Problem // changes that may alter a verdict
 	Alone     []AloneDiff
 	Variants  []VariantDiff
+	Rules     []rulediff.Change // of NotJudged and Alone, as they are written
+	Unread    []string          // the other changed files that were not read
 }
 
 // AloneDiff is what a change does to a file that is judged apart from any cluster.
@@ -36,6 +39,7 @@ type AloneDiff struct {
 func Account(ctx context.Context, sides *workspace.Pair, refused []source.Problem, compared []workspace.Environment) (Rest, error) {
 	unseen, err := sides.CheckUnseen(ctx, refused, compared)
 	rest := Rest{Notes: unseen.Notes, NotJudged: unseen.NotJudged, Alone: explainAlone(sides.Head, unseen.Changes.Alone)}
+	rest.Rules, rest.Unread = unseen.Changes.Rules, unseen.Changes.Unread
 	rest.addVariants(sides.Head, unseen.Changes.Variants)
 	return rest, err
 }
@@ -48,14 +52,17 @@ func (r Rest) Differs() bool {
 // MayAlterVerdicts reports whether a gate that forbids differences must fail.
 func (r Rest) MayAlterVerdicts() bool { return len(r.NotJudged)+len(r.Alone) > 0 }
 
-// Headline sums up a difference. It says "nothing differs" only if there is no rest.
+// Headline sums up a difference. It says "nothing differs" only if there is no rest, so every changed file was read.
 func (r Rest) Headline(d simulate.Difference) string {
 	counts := r.counts()
 	if d.Empty() && len(r.Variants) > 0 {
 		return "no verdict differs with the chosen values" + counts
 	}
-	if d.Empty() && counts != "" {
+	if d.Empty() && r.MayAlterVerdicts() {
 		return "no verdict differs in what was read" + counts
+	}
+	if d.Empty() && len(d.Rewritten) == 0 && counts != "" {
+		return "no rule that was read has changed" + counts
 	}
 	return render.DiffHeadline(d) + counts
 }
@@ -72,6 +79,9 @@ func (r Rest) counts() (text string) {
 	}
 	if n := len(r.Notes); n > 0 {
 		text += "; " + spell.Count(n, "change") + " not compared"
+	}
+	if n := len(r.Unread); n > 0 {
+		text += "; " + spell.Count(n, "changed file") + " not read"
 	}
 	return text
 }

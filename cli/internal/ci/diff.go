@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/weirnet/weir/cli/folder"
@@ -14,6 +15,7 @@ import (
 	"github.com/weirnet/weir/pkg/offline/render"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/spell"
 )
 
 // diff compares the chosen environment, and accounts for the changes that this cannot show.
@@ -28,6 +30,14 @@ func (r *run) diff(ctx context.Context) (Step, error) {
 	}
 	rest, unread := Account(ctx, r.sides, r.refused, others)
 	rest.DropRepetitions(*step.Diff)
+
+	var environments []EnvironmentDiff
+	if r.others != nil {
+		environments = r.others.Environments
+	}
+	r.changedRules = rest.ChangedRules(*step.Diff, environments)
+	r.knowsRules = len(r.changedRules) > 0 || (unread == nil && step.Diff.Empty() && (r.others == nil || r.others.Result == Passed))
+
 	if unread != nil && step.Diff.Empty() && !rest.MayAlterVerdicts() && !rest.Differs() {
 		return Step{}, unread
 	}
@@ -46,6 +56,7 @@ func (r *run) diff(ctx context.Context) (Step, error) {
 	step.Summary = r.headline(*step.Diff, rest)
 	step.Remarks = slices.Concat(rest.Remarks(level), notesOf(rest.Notes), step.Remarks)
 	step.Alone, step.Variants = rest.Alone, rest.Variants
+	step.Unread = rest.Unread
 	if unread != nil { // the reviewer still needs what was found
 		step.Result, step.Error = Error, unread.Error()
 		step.Summary = "could not compare everything; " + step.Summary
@@ -59,12 +70,41 @@ func (r *run) headline(d simulate.Difference, rest Rest) string {
 
 	text := rest.Headline(d)
 	if d.Empty() && othersDiffer {
-		text = "no verdict differs in the chosen environment" + rest.counts()
+		text = "no verdict differs in " + r.chosenName() + "; see the step others" + namesOf(r.others.Environments) + rest.counts()
 	}
 	if !peering.HasPolicy(r.head.Sketch) && len(rest.Variants) == 0 {
 		text += "; no policy was read"
 	}
 	return text
+}
+
+// chosenName names the chosen environment as far as the settings do.
+func (r *run) chosenName() string {
+	options := r.sides.Head.RepoOptions()
+	names := slices.Concat(options.Roots, options.OwnValues[max(0, len(options.OwnValues)-1):])
+	if options.Destination != "" {
+		names = []string{"cluster " + options.Destination}
+	}
+	if len(names) == 0 {
+		return "the chosen environment"
+	}
+	return quoted(names)
+}
+
+func namesOf(environments []EnvironmentDiff) string {
+	var names []string
+	for _, e := range environments {
+		names = append(names, e.Name)
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return " for " + quoted(names)
+}
+
+// quoted keeps the user's names text, because a summary also stands in a table of Markdown.
+func quoted(names []string) string {
+	return "`" + strings.NewReplacer("`", "'", "|", "/").Replace(spell.Printable(spell.FirstFew(names, 3))) + "`"
 }
 
 // compare judges the verdicts of one environment, and sets r.base.

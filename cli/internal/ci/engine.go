@@ -21,6 +21,7 @@ func Compare(old, now *folder.Folder, scope Scope) (simulate.Difference, error) 
 	if err != nil {
 		return d, err
 	}
+	d.MadeUp = selectorsOfMadeUpPods(now.Sketch)
 	d.Unmatched = append(d.Unmatched, folder.UnjudgedChanges(old, now)...)
 
 	enforcedOld, oldEngine := old.AsEnforced()

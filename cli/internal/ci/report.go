@@ -1,6 +1,7 @@
 package ci
 
 import (
+	"github.com/weirnet/weir/internal/offline/rulediff"
 	"github.com/weirnet/weir/pkg/offline/lint"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/offline/testfile"
@@ -16,8 +17,9 @@ const (
 
 // Report is the outcome of a run. It is also the JSON of weir policy ci.
 type Report struct {
-	Result string `json:"result"` // Passed, Failed or Error: the worst of the steps
-	Steps  []Step `json:"steps"`
+	Result string            `json:"result"` // Passed, Failed or Error: the worst of the steps
+	Rules  []rulediff.Change `json:"changedRules,omitempty"`
+	Steps  []Step            `json:"steps"`
 }
 
 // Step is the outcome of one step.
@@ -32,6 +34,7 @@ type Step struct {
 
 	Alone        []AloneDiff       `json:"judgedAlone,omitempty"`     // of the step diff
 	Variants     []VariantDiff     `json:"withOtherValues,omitempty"` // of the step diff
+	Unread       []string          `json:"unreadFiles,omitempty"`     // of the step diff
 	Environments []EnvironmentDiff `json:"environments,omitempty"`    // of the step others
 	Suites       []testfile.Suite  `json:"-"`                         // of the step test
 }

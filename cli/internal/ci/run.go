@@ -2,11 +2,11 @@ package ci
 
 import (
 	"context"
-	"fmt"
 	"sync"
 
 	"github.com/weirnet/weir/cli/folder"
 	"github.com/weirnet/weir/cli/internal/workspace"
+	"github.com/weirnet/weir/internal/offline/rulediff"
 	"github.com/weirnet/weir/pkg/source"
 )
 
@@ -37,8 +37,10 @@ type run struct {
 	baseOnce func() (*folder.Folder, error) // see readBase
 
 	// What the step diff leaves.
-	base   *folder.Folder
-	others *Step // nil unless it has compared other environments
+	base         *folder.Folder
+	others       *Step // nil unless it has compared other environments
+	changedRules []rulediff.Change
+	knowsRules   bool // else only the files can tell them
 }
 
 // Run judges a change.
@@ -61,7 +63,13 @@ func Run(ctx context.Context, sides *workspace.Pair, rules Rules) Report {
 	if len(sides.SettingsEdits) > 0 {
 		steps = append(steps, r.runStep(ctx, plannedStep{"settings", r.checkSettings}))
 	}
-	return newReport(steps)
+
+	report := newReport(steps)
+	report.Rules = r.changedRules
+	if !r.knowsRules {
+		report.Rules = sides.WrittenRules(ctx)
+	}
+	return report
 }
 
 // NotRun returns the report for a change that could not be opened.
@@ -116,9 +124,6 @@ func (r *run) runStep(ctx context.Context, planned plannedStep) Step {
 	}
 
 	step.Name = planned.name
-	if step.Old > 0 {
-		step.Summary += fmt.Sprintf("; %d more in BASE too", step.Old)
-	}
 	return step
 }
 

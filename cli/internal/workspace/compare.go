@@ -8,6 +8,7 @@ import (
 	"github.com/weirnet/weir/cli/internal/peering"
 	"github.com/weirnet/weir/internal/offline/changes"
 	"github.com/weirnet/weir/internal/offline/repo"
+	"github.com/weirnet/weir/internal/offline/rulediff"
 	"github.com/weirnet/weir/pkg/source"
 )
 
@@ -145,6 +146,17 @@ func (p *Pair) ChangedFiles(ctx context.Context) ([]string, error) {
 		changed, err = append(changed, theirs...), errors.Join(err, failed)
 	}
 	return changed, err
+}
+
+// WrittenRules returns the changed rules as the files have them, also if the sides cannot be read.
+func (p *Pair) WrittenRules(ctx context.Context) []rulediff.Change {
+	if !p.areFolders() {
+		return nil
+	}
+
+	base, head := changes.Side{Path: p.Base.path, Options: p.Base.RepoOptions()}, changes.Side{Path: p.Head.path, Options: p.Head.RepoOptions()}
+	rules, _ := changes.WrittenRules(ctx, base, head) // reading the sides reports a folder that cannot be opened
+	return rules
 }
 
 // coversRepository reports whether the settings alone choose what is read, so that no other run looks at the rest.

@@ -310,6 +310,8 @@ func (p *Pair) checkOutsidePeers(ctx context.Context, all *Unseen) error {
 		all.NotJudged = append(all.NotJudged, unseen.NotJudged...)
 		all.Changes.Alone = append(all.Changes.Alone, unseen.Changes.Alone...)
 		all.Changes.Variants = append(all.Changes.Variants, unseen.Changes.Variants...)
+		all.Changes.Rules = append(all.Changes.Rules, unseen.Changes.Rules...)
+		all.Changes.Unread = append(all.Changes.Unread, unseen.Changes.Unread...)
 		if err != nil {
 			return err
 		}

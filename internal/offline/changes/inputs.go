@@ -150,6 +150,9 @@ func (c *comparison) unshownSetting(in changedInput, effect outputEffect) string
 	}
 
 	missing := in.leavesMissingIn(effect.inAll)
+	if !effect.altersPolicies && len(c.shapesIn(in.name)) > 0 {
+		return "a rule"
+	}
 	return cmp.Or(policySetting(in.leavesMissingIn(effect.inPolicies), nil), policySetting(missing, c.selected), c.usedValueAmong(in.name, missing))
 }
 

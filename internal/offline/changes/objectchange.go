@@ -111,6 +111,9 @@ func (c *leftOutCheck) effectOnPods(h objectChange) string {
 	if h.verb == isRemoved { // together with its pods
 		return ""
 	}
+	if len(h.Templates) == 0 && len(shapesBetween("", valuesOf(h.objects[:1]), valuesOf(h.objects[1:]))) > 0 {
+		return "changes a rule, from which its operator may make policies"
+	}
 
 	switch setting := c.changedSetting(h.old, h.now); {
 	case setting != "" && h.verb == isNew:

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/internal/offline/repo"
+	"github.com/weirnet/weir/internal/offline/rulediff"
 )
 
 // checkOpaque judges the changes of remote charts and bases, and of objects whose policies are not in the result.
@@ -56,12 +57,36 @@ func (c *comparison) checkOpaque() {
 				c.stop(input.File, input.Line, input.Name+" changes "+setting+", from which its operator may make policies",
 					"compare the cluster with --live")
 			}
-		case setting == "":
-			c.checkRemotePods(key, input)
 		default:
-			c.stop(input.File, input.Line, input.Name+" is remote, and changes "+setting,
-				"compare the outputs of helm template with weir policy diff")
+			c.checkRemote(key, input, old, now)
 		}
+	}
+}
+
+// checkRemote stops the gate for a changed setting of policies, unless that is a rule, which the reviewer can judge.
+func (c *comparison) checkRemote(key string, input repo.OpaqueInput, old, now leaves) {
+	file := c.now.Shown(input.File)
+	rules := shapesBetween(input.Name+", "+file, c.old.Opaque[key].Content, c.now.Opaque[key].Content)
+	rest := slices.DeleteFunc(changedLeaves(old, now), func(leaf [2]string) bool {
+		path := listIndex.ReplaceAllString(leaf[0], "") + "."
+		return slices.ContainsFunc(rules, func(r rulediff.Change) bool { return r.Field != "" && strings.Contains(path, r.Field+".") })
+	})
+
+	switch setting := policySetting(rest, c.selected); {
+	case setting != "":
+		c.stop(input.File, input.Line, input.Name+" is remote, and changes "+setting, "compare the outputs of helm template with weir policy diff")
+		if len(rules) == 0 || policyWord.MatchString(setting) {
+			rules = append(rules, changedSettings(input.Name+" ("+file+")", old, now)...)
+		}
+	case len(rules) > 0:
+		c.notJudged(input.File, input.Line, input.Name+" is remote, and changes a rule")
+	default:
+		c.checkRemotePods(key, input)
+	}
+
+	if len(rules) > 0 && !c.now.Excludes(input.File) {
+		c.Rules = append(c.Rules, rules...)
+		c.shown[input.File] = true
 	}
 }
 
@@ -105,6 +130,11 @@ func (c *comparison) checkRemotePods(key string, input repo.OpaqueInput) {
 	old, existed := c.old.Opaque[key]
 	if !existed {
 		old, existed = c.formerPlaceOf(now)
+	}
+
+	// A release whose namespace was not known cannot be said to move.
+	if existed && old.Namespace == "" && now.Namespace != "" {
+		old, existed = repo.OpaqueInput{}, false
 	}
 
 	// Charts make labels of the name of their release.

@@ -33,7 +33,8 @@ type side struct {
 	refused  []string
 	others   []*repo.Result
 	idle     map[string]bool // files that only environments without policies read
-	files    map[string]bool // from which a tool may deploy something; relative
+	all      map[string]bool // its files; relative
+	files    map[string]bool // those from which a tool may deploy something
 }
 
 // openSides lists the files of both sides. A missing folder has none.
@@ -54,7 +55,9 @@ func openSides(ctx context.Context, given ...Side) (sides [2]*side, err error) {
 	}
 
 	for i, s := range sides {
-		s.files = s.Deployable(ctx, sides[1-i].Folder)
+		s.all = s.Files(ctx, sides[1-i].Folder)
+		s.files = maps.Clone(s.all)
+		maps.DeleteFunc(s.files, func(name string, _ bool) bool { return !repo.IsDeployable(name) })
 	}
 	return sides, nil
 }

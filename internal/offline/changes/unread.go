@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirnet/weir/internal/offline/manifests"
 	"github.com/weirnet/weir/internal/offline/repo"
+	"github.com/weirnet/weir/internal/offline/rulediff"
 	"github.com/weirnet/weir/pkg/spell"
 )
 
@@ -27,6 +28,7 @@ type comparison struct {
 	policySpecs  func() string // see specsOfPolicies; of both sides
 	chartGraph   func() chartGraph
 	selection    *selection
+	shown        map[string]bool // the files whose rules Report has
 	Report
 }
 
@@ -35,6 +37,8 @@ type Report struct {
 	Gaps     []repo.Gap
 	Alone    []Alone
 	Variants []Variant
+	Rules    []rulediff.Change // of the gaps that may alter a verdict, and of Alone
+	Unread   []string          // the other changed files that were not read, as they are shown
 }
 
 // Unread returns a gap for each change that was not rendered: Failed if it changes a policy
@@ -48,6 +52,7 @@ func Unread(ctx context.Context, old, now Side, whole bool) (Report, error) {
 	}
 
 	c := &comparison{old: sides[0], now: sides[1], whole: whole, changed: changedFiles(sides[0], sides[1]), selected: map[string]bool{}}
+	c.shown = map[string]bool{}
 	c.policyValues = sync.OnceValue(c.now.valuesOfPolicies)
 	c.policySpecs = sync.OnceValue(func() string { return c.old.specsOfPolicies() + c.now.specsOfPolicies() })
 	c.chartGraph = sync.OnceValue(func() chartGraph { return newChartGraph(c.old, c.now) })
@@ -77,6 +82,8 @@ func Unread(ctx context.Context, old, now Side, whole bool) (Report, error) {
 		c.checkLastDeployer(old.Result, now.Result)
 		c.Gaps = append(c.Gaps, checkLeftOut(old, now, c.selection)...)
 		c.checkUnjudgedFiles()
+		c.listUnread(charts)
+		c.showRules()
 		c.Gaps = slices.Compact(c.Gaps)
 		return c.Report
 	})

@@ -64,9 +64,13 @@ func (f *Folder) NamedPolicyFiles(dir string) []string {
 var deployable = strings.Fields(`.yaml .yml .json .env .tgz .tpl .tmpl .gotmpl .template .j2 .jinja .tftpl
 	.jsonnet .libsonnet .cue .tf .tfvars .hcl .nix .pkl .dhall .k .sourceignore`)
 
-// Deployable returns the files from which a tool may deploy something. It leaves out what git ignores, nested
-// repositories, and the folder except.
-func (f *Folder) Deployable(ctx context.Context, except *Folder) map[string]bool {
+// IsDeployable reports whether a tool may deploy something from a file.
+func IsDeployable(name string) bool {
+	return slices.Contains(deployable, strings.ToLower(filepath.Ext(name)))
+}
+
+// Files leaves out what git ignores, nested repositories, and the folder except.
+func (f *Folder) Files(ctx context.Context, except *Folder) map[string]bool {
 	files := map[string]bool{}
 	ignored := untracked(ctx, f.tree.dir, "--ignored", "--exclude-standard", "--directory")
 	_ = filepath.WalkDir(f.tree.dir, func(name string, e fs.DirEntry, err error) error { // the function returns no error
@@ -74,7 +78,7 @@ func (f *Folder) Deployable(ctx context.Context, except *Folder) map[string]bool
 		case err != nil || name == f.tree.dir: // Read reports a folder that cannot be listed
 		case e.IsDir() && (e.Name() == ".git" || ignored[name] || name == except.tree.dir || exists(filepath.Join(name, ".git"))):
 			return fs.SkipDir
-		case !e.IsDir() && !ignored[name] && slices.Contains(deployable, strings.ToLower(filepath.Ext(name))):
+		case !e.IsDir() && !ignored[name] && e.Name() != ".git":
 			files[f.Name(name)] = true
 		}
 		return nil

@@ -2,6 +2,7 @@ package render
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -35,12 +36,14 @@ func (it item) linesBelow(hints bool) []string {
 // style says how to write names and lists.
 type style struct {
 	quote func(string) string
-	most  int // names of a list
+	most  int  // names of a list
+	plain bool // for people only: verdicts and made-up pods are put into words
 }
 
 var (
-	textStyle     = style{printable, 20}
-	markdownStyle = style{func(s string) string { return code(clip(s, 240)) }, 3}
+	textStyle     = style{quote: printable, most: 20}
+	lineStyle     = style{quote: printable, most: 5, plain: true}
+	markdownStyle = style{quote: func(s string) string { return code(clip(s, 240)) }, most: 3, plain: true}
 )
 
 func clip(s string, most int) string {
@@ -65,6 +68,10 @@ func (s style) list(names []string, more int) string {
 
 // sections returns the sections that have items, the most dangerous first.
 func (s style) sections(d simulate.Difference) []section {
+	if quote := s.quote; s.plain {
+		s.quote = func(name string) string { return quote(cmp.Or(d.MadeUp[name], name)) }
+	}
+
 	var incomplete, unjudged, routes, edits []item
 	for _, e := range d.Edits {
 		edits = append(edits, item{text: fmt.Sprintf("%s: %s removed, %s added", s.quote(e.Policy), s.list(e.Removed, 0), s.list(e.Added, 0))})
@@ -184,12 +191,41 @@ func (s style) changes(d simulate.Difference, risk simulate.Risk) (out []item) {
 		if c.Family != "" {
 			it.text += " (" + c.Family + ")"
 		}
-		it.text += fmt.Sprintf(": %s becomes %s", c.Old.Verdict, c.New.Verdict)
+		it.text += ": " + s.turn(c.Old.Verdict, c.New.Verdict)
 		it.details = append(s.causes("was", c.Old), s.causes("now", c.New)...)
 		it.causes = slices.Concat(c.Old.Rules, c.New.Rules)
 		out = append(out, it)
 	}
 	return out
+}
+
+// turn says how a verdict changes. Scripts rely on the form "old becomes new", which misleads people for the rarer verdicts.
+func (s style) turn(old, now string) string {
+	words := map[string]string{
+		"allow":               "allowed",
+		"deny":                "denied",
+		"partly allow":        "allowed to some backends",
+		"limited":             "some requests are allowed",
+		"more limited":        "fewer requests are allowed",
+		"differently limited": "other requests are allowed",
+	}
+
+	switch {
+	case !s.plain:
+	case old == "no pod":
+		return words[now] + " (new pod)"
+	case old == "no backends":
+		return words[now] + " (it had no backends)"
+	case now == "no backends":
+		return "it has no backends any more"
+	case now == "limited" && old == "allow":
+		return "only " + words[now] + " now"
+	case strings.HasSuffix(now, "limited"):
+		return words[now] + " now"
+	case old == "limited":
+		return "all requests are " + words[now] + " now"
+	}
+	return old + " becomes " + now
 }
 
 func (s style) causes(when string, o simulate.Outcome) []string {
@@ -279,9 +315,9 @@ func DiffList(w io.Writer, d simulate.Difference, hints bool) error {
 	return b.Flush()
 }
 
-// DiffLines returns one line for each change, without its rules.
+// DiffLines returns one line for each change, without its rules, in the words of a summary.
 func DiffLines(d simulate.Difference) (lines []string) {
-	for _, s := range textStyle.sections(d) {
+	for _, s := range lineStyle.sections(d) {
 		for _, it := range s.items {
 			lines = append(lines, it.text)
 		}
@@ -309,6 +345,13 @@ func summary(b *bufio.Writer, d simulate.Difference, most int) {
 			fmt.Fprintf(b, "- %s\n", it.text)
 		}
 	}
+}
+
+// DiffSummary is like DiffMarkdown, but leaves out the folded part.
+func DiffSummary(w io.Writer, d simulate.Difference) error {
+	b := bufio.NewWriter(w)
+	summary(b, d, 5)
+	return b.Flush()
 }
 
 // DiffMarkdown writes a comment for a pull request: a heading of level 3, the summary, and

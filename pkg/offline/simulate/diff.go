@@ -7,10 +7,11 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/weirnet/weir/internal/offline/rulediff"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
-// Difference holds everything that two clusters judge differently. Only Edits, Gateways, Uncertain and Rewritten may be nil.
+// Difference holds everything that two clusters judge differently. Only Edits, Gateways, Uncertain and the fields after it may be nil.
 type Difference struct {
 	Changes    []Change          `json:"verdicts"`  // the most dangerous first
 	Isolations []IsolationChange `json:"isolation"` // pods that policies isolate now, or no longer
@@ -25,6 +26,11 @@ type Difference struct {
 	Uncertain  []UncertainChange `json:"uncertain,omitempty"`
 	// Rewritten holds the policies whose rules differ, if that is the only difference. It does not count as one.
 	Rewritten []string `json:"rewritten,omitempty"`
+
+	// Rules holds what the policies gain and lose, whatever pods there are. It is empty if the query names an end or a port.
+	Rules []rulediff.Change `json:"-"`
+	// MadeUp has the selectors for which some pods stand, by their names. The caller may set it for summaries.
+	MadeUp map[string]string `json:"-"`
 }
 
 // Empty reports that there is no difference.
@@ -104,7 +110,7 @@ func (d *differ) run() (Difference, error) {
 	d.members()
 	var beside sync.WaitGroup
 	if d.Pod == "" {
-		beside.Go(d.unmatched) // it writes only Unmatched, Rewritten and inhabited
+		beside.Go(d.unmatched) // it writes only Unmatched, Rewritten, Rules and inhabited
 	}
 	d.pairs()
 	beside.Wait()

@@ -1,7 +1,6 @@
 package simulate
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -336,20 +335,8 @@ func (c ownedClause) String() string {
 		return fmt.Sprintf("isolation of %s for %s", c.direction, inWords(c.of.Subject))
 	}
 
-	peer := cmp.Or(string(c.who.Name), string(c.who.Entity))
-	if c.who.CIDR != nil {
-		peer = regionName(Region{Prefix: c.who.CIDR.Prefix, Except: c.who.CIDR.Except})
-	} else if peer == "" && c.who.Labels != nil {
-		peer = inWords(*c.who.Labels) + otherClusters(c.of.Subject, *c.who.Labels)
-	}
-
-	port := "all ports"
-	if c.port != (types.Port{}) {
-		port = c.port.String()
-	}
-
 	word := [...]string{types.Ingress: "from", types.Egress: "to"}[c.direction]
-	return strings.TrimSpace(fmt.Sprintf("%s of %s %s %s on %s %s", c.verdict, c.direction, word, peer, port, c.request))
+	return fmt.Sprintf("%s of %s %s %s on %s", c.verdict, c.direction, word, c.peerInWords(), c.portInWords())
 }
 
 // isNarrower reports whether a has all requirements of b.

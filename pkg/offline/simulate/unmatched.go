@@ -3,6 +3,7 @@ package simulate
 import (
 	"slices"
 
+	"github.com/weirnet/weir/internal/offline/rulediff"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -84,7 +85,7 @@ func eachClause(p *types.Policy, visit func(clause, types.Peer)) {
 }
 
 // unmatched lists the policies with a clause that only one cluster has, and whose subject or
-// peer matches no pod there, or that may open by hiding a rule for such pods.
+// peer matches no pod there, or that may open by hiding a rule for such pods. It also sets Rules.
 func (d *differ) unmatched() {
 	tied := tiedIn(d.clusters)
 	in := make(map[clause]uint8, 8*len(d.clusters[1].world.Policies)) // a bit per cluster
@@ -94,6 +95,7 @@ func (d *differ) unmatched() {
 		}
 	}
 	listed, rewritten := map[string]int{}, map[string]bool{}
+	var only [2][]rulediff.Clause
 	for i, c := range slices.Backward(d.clusters) { // the new place of a policy is shown
 		closes := [...]types.Verdict{types.Allow, types.Deny}[i] // if it is removed, or added
 		unseen := c.unseenRules()
@@ -105,6 +107,8 @@ func (d *differ) unmatched() {
 				if in[cl] != 1<<i {
 					return
 				}
+				only[i] = append(only[i], ownedClause{cl, p, peer}.inWords())
+
 				missing := c.world.missingCluster(p, peer)
 				isSeen := missing == "" && c.hasPod(p.Subject) && c.hasPeer(peer, p.Resource.Namespace)
 				if isSeen && (cl.verdict == closes || !(ownedClause{cl, p, peer}).hidesAny(unseen)) {
@@ -122,6 +126,10 @@ func (d *differ) unmatched() {
 				}
 			})
 		}
+	}
+
+	if d.To == "" && d.Ports == nil {
+		d.Rules = rulediff.Join(only[0], only[1])
 	}
 }
 
