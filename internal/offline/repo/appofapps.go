@@ -124,9 +124,8 @@ func (t *tree) missingValues(all *inventory, dir string, files []string) (set []
 
 // ownAddress returns a URL without credentials that isOwn accepts.
 func (t *tree) ownAddress() string {
-	config, _ := t.read(filepath.Join(t.top, ".git", "config")) // a copy of a repository has none
-	if remote := gitRemote.FindSubmatch(config); remote != nil {
-		return "https://" + canonicalURL(string(remote[1]))
+	if remotes := t.remotes(); len(remotes) > 0 {
+		return "https://" + remotes[0]
 	}
 	return "https://git.invalid/" + filepath.Base(t.top)
 }

@@ -12,6 +12,7 @@ import (
 var (
 	urlDecoration = regexp.MustCompile(`^\w+://([^@/]*@)?|^[^@/]*@|(\.git)?/*$`)
 	gitRemote     = regexp.MustCompile(`(?m)^\s*url = (\w+(://|@)\S+)`)
+	sourceAddress = regexp.MustCompile(`(?:repoURL|(?s:kind: GitRepository.*?\burl)): *["']?([^\s"',}]+)`)
 )
 
 // canonicalURL is equal for the HTTPS and the SSH address of a repository.
@@ -19,23 +20,46 @@ func canonicalURL(url string) string {
 	return strings.ToLower(strings.ReplaceAll(urlDecoration.ReplaceAllString(url, ""), ":", "/"))
 }
 
-// isOwn reports whether a URL means this repository. A fork has another owner, so only the
-// names of git's remotes are compared. Without remotes, the first plausible URL is taken.
+// remotes returns the canonical URLs of git's remotes.
+func (t *tree) remotes() (urls []string) {
+	config, _ := t.read(filepath.Join(t.top, ".git", "config")) // a copy of a repository has none
+	for _, m := range gitRemote.FindAllSubmatch(config, -1) {
+		urls = append(urls, canonicalURL(string(m[1])))
+	}
+	return urls
+}
+
+// isOwn reports whether a URL means this repository. A fork has another owner, so the name of a remote suffices,
+// unless some source has the very address of one. Without remotes, the first plausible URL is taken.
 func (c *cluster) isOwn(url string, plausible bool) bool {
-	if url == "" {
+	url = canonicalURL(url)
+	remotes := c.remotes()
+	if url == "" || slices.Contains(remotes, url) {
 		return true
 	}
 
-	url = canonicalURL(url)
-	if c.ownURL == "" {
-		config, _ := c.read(filepath.Join(c.top, ".git", "config")) // a copy of a repository has none
-		remotes := gitRemote.FindAllStringSubmatch(string(config), -1)
-		hasSameName := func(m []string) bool { return path.Base(canonicalURL(m[1])) == path.Base(url) }
-		if (len(remotes) == 0 && plausible) || slices.ContainsFunc(remotes, hasSameName) {
-			c.ownURL = url
-		}
+	isNamesake := slices.ContainsFunc(remotes, func(remote string) bool { return path.Base(remote) == path.Base(url) })
+	if c.ownURL == "" && ((len(remotes) == 0 && plausible) || (isNamesake && !c.namesRemote())) {
+		c.ownURL = url
 	}
 	return url == c.ownURL
+}
+
+// namesRemote reports whether a deployer has a remote as its source. It searches the texts, because the
+// answer must not depend on the root, or on the order in which deployers are followed.
+func (t *tree) namesRemote() bool {
+	if t.remoteNamed != nil {
+		return *t.remoteNamed
+	}
+
+	remotes := t.remotes()
+	isRemote := func(m [][]byte) bool { return slices.Contains(remotes, canonicalURL(string(m[1]))) }
+	t.remoteNamed = new(bool)
+	for file := range t.scan(t.dir).policies { // the keys are all manifests
+		text, _ := t.read(file) // rendering reports the error
+		*t.remoteNamed = *t.remoteNamed || slices.ContainsFunc(sourceAddress.FindAllSubmatch(text, -1), isRemote)
+	}
+	return *t.remoteNamed
 }
 
 // baseOf returns the folder from which a path of a deployer starts: the given one, or else the

@@ -30,6 +30,7 @@ type tree struct {
 	realDirs    map[string]string    // see evalSymlinks
 	inputs      map[string]bool      // the paths that were resolved; nil: they are not noted
 	libraries   map[string][]library // see librariesNamed
+	remoteNamed *bool                // see namesRemote
 }
 
 // openTree takes as the top the git repository around a path, or else the current folder if
