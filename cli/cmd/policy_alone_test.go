@@ -78,6 +78,13 @@ func TestRandomNamesAreEqualOnBothSides(t *testing.T) {
 	write(t, "base/templates/more.yaml", names)
 	write(t, "head/templates/more.yaml", names)
 	policySays(t, "ci base head --fail-on-diff any", exitOK, "9 pods", onlyUnread)
+
+	// Further calls in other templates, or of another form, leave the names as they are.
+	for _, file := range []string{"head/templates/a.yaml", "head/templates/z.yaml"} {
+		write(t, file, "# {{ randAlpha 6 }} {{ uuidv4 }} {{ randInt 1 999 }}")
+	}
+	write(t, "head/templates/more.yaml", "# {{ randAlpha 7 }} {{ randAlphaNum 6 }}\n"+names)
+	policySays(t, "diff base head", exitOK)
 }
 
 func TestAJobWithANewNameOpensNothing(t *testing.T) {

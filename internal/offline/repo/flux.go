@@ -250,7 +250,7 @@ func (c *cluster) chartDefaults(o *object, chart fluxChart, from fluxFolder) (ma
 
 	base, _ := c.baseOf(o, chart.Chart)
 	isIgnored := func(name string) bool { return chart.IgnoreMissingValuesFiles && !exists(filepath.Join(base, name)) }
-	return c.readValues(base, slices.DeleteFunc(chart.ValuesFiles, isIgnored)...)
+	return c.readValuesBy(parseFirstDocument, base, slices.DeleteFunc(chart.ValuesFiles, isIgnored)...)
 }
 
 // skipsCRDs reports whether neither the installation nor an upgrade of a HelmRelease applies the folder crds.
@@ -373,7 +373,7 @@ func (c *cluster) releaseValues(o *object, from []reference, inline map[string]a
 		case ref.TargetPath != "":
 			err = strvals.ParseInto(ref.TargetPath+"="+text, single)
 		default:
-			values, err = parseValues([]byte(text))
+			values, err = parseFirstDocument([]byte(text))
 		}
 		if err != nil {
 			return nil, fmt.Errorf("the key %s of %s %s holds no valid values", key, ref.Kind, ref.Name) // err may quote a secret

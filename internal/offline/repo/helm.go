@@ -124,8 +124,8 @@ func (c *cluster) renderChart(dir string, r ChartSettings, edit func(*chart.Char
 	merged, _ := top["Values"].(common.Values)
 	c.noteAbsent(dir, r.name, ch, merged)
 
-	var steadied bool
-	helm := engine.Engine{CustomTemplateFuncs: steadyFunctions(&steadied)}
+	markTemplates(ch)
+	helm := engine.Engine{CustomTemplateFuncs: steadyFunctions()}
 	if r.lenient {
 		maps.Copy(helm.CustomTemplateFuncs, lenientFunctions)
 	}
@@ -152,7 +152,7 @@ func (c *cluster) renderChart(dir string, r ChartSettings, edit func(*chart.Char
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(texts)) {
-		if strings.HasSuffix(name, "NOTES.txt") {
+		if strings.HasSuffix(name, "NOTES.txt") || strings.HasSuffix(name, markSuffix) {
 			continue
 		}
 
@@ -171,9 +171,6 @@ func (c *cluster) renderChart(dir string, r ChartSettings, edit func(*chart.Char
 			o.DefaultNamespace = r.namespace
 			out = append(out, o)
 		}
-	}
-	if steadied {
-		separateNames(out)
 	}
 	return out, nil
 }
@@ -405,7 +402,7 @@ func (f *chartFiles) list(dir, prefix string, rules *ignore.Rules) (out []*archi
 			f.leave()
 		} else {
 			text, err = f.read(file)
-			found = append(found, &archive.BufferedFile{Name: name, Data: bytes.TrimPrefix(text, []byte("\ufeff"))})
+			found = append(found, &archive.BufferedFile{Name: name, Data: manifests.UTF8(text)})
 		}
 
 		f.bytes += max(len(text), 4096)

@@ -1,45 +1,76 @@
 package repo
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"text/template"
 	"time"
 
 	"github.com/Masterminds/sprig/v3"
-
-	"github.com/weirnet/weir/internal/offline/manifests"
+	"helm.sh/helm/v4/pkg/chart/common"
+	chart "helm.sh/helm/v4/pkg/chart/v2"
 )
 
 // started is what the function now gives to all charts.
 var started = time.Now()
 
+// markSuffix ends the name of a template that Helm runs just before the one with the rest of that name.
+const markSuffix = " begins"
+
+// markTemplates lets steadyFunctions know which template is running, which Helm's engine does not tell.
+func markTemplates(ch *chart.Chart) {
+	var marks []*common.File
+	for _, t := range ch.Templates {
+		marks = append(marks, &common.File{Name: t.Name + markSuffix, Data: []byte("{{ beginTemplate .Release.Name .Template.Name }}")})
+	}
+	ch.Templates = slices.Concat(ch.Templates, marks)
+
+	for _, d := range ch.Dependencies() {
+		markTemplates(d)
+	}
+}
+
 // steadyFunctions replaces the random functions of charts, so that both sides of a comparison get the same names.
-// A result must not depend on earlier calls, because a change may add one. called is set by those that can make a name.
-func steadyFunctions(called *bool) template.FuncMap {
-	text := func(alphabet string) func(int) string {
+// A change may add a call, so a result depends only on the release, the template, and its earlier calls of the same form.
+func steadyFunctions() template.FuncMap {
+	var running string
+	calls := map[string]int{}
+	source := func(form ...any) *rand.Rand {
+		key := fmt.Sprintln(running, form)
+		calls[key]++
+		return rand.New(rand.NewChaCha8(sha256.Sum256(fmt.Append(nil, key, calls[key]))))
+	}
+	text := func(name, alphabet string) func(int) string {
 		return func(length int) string {
-			*called = true
-			return strings.Repeat(alphabet, 1+length/len(alphabet))[:length]
+			random, out := source(name, length), make([]byte, length)
+			for i := range out {
+				out[i] = alphabet[random.IntN(len(alphabet))]
+			}
+			return string(out)
 		}
 	}
-	letters := text("xkqzvbwmtd")
 
+	const letters = "bcdghjkmpqvwxz" // they spell no word that YAML takes for a boolean or null
 	functions := maps.Clone(slowFunctions())
 	maps.Copy(functions, template.FuncMap{
-		"randAlphaNum": letters,
-		"randAlpha":    letters,
-		"randAscii":    letters,
-		"randNumeric":  text("739184625"),
-		"uuidv4":       func() string { return text("c4e1a7b9")(8) + "-0000-4000-8000-000000000000" },
-		"randInt": func(least, _ int) int {
-			*called = true
-			return least
+		"beginTemplate": func(release, name string) string {
+			running = release + " " + name
+			clear(calls) // a chart may be rendered again without a template that fails
+			return ""
 		},
-		"now": func() time.Time { return started },
+		"randAlphaNum": text("alphanumeric", letters),
+		"randAlpha":    text("alphabetic", letters),
+		"randAscii":    text("ASCII", letters),
+		"randNumeric":  text("numeric", "123456789"),
+		"uuidv4":       func() string { return text("UUID", "abcdef")(8) + "-0000-4000-8000-000000000000" },
+		"randInt":      func(least, end int) int { return least + source(least, end).IntN(end-least) },
+		"now":          func() time.Time { return started },
 	})
 	return functions
 }
@@ -67,19 +98,4 @@ func remembering(function reflect.Value) reflect.Value {
 		call, _ := results.LoadOrStore(string(key), sync.OnceValue(func() []reflect.Value { return function.Call(args) }))
 		return call.(func() []reflect.Value)()
 	})
-}
-
-// separateNames numbers the workloads to which the random functions have given the same name.
-func separateNames(objects []*object) {
-	count := map[string]int{}
-	for _, o := range objects {
-		if !o.IsWorkload() || o.Name() == "" {
-			continue
-		}
-		id := o.id("")
-		count[id]++
-		if count[id] > 1 {
-			manifests.Field(o.Node, "metadata", "name").Value += fmt.Sprint("-", count[id])
-		}
-	}
 }

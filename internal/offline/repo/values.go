@@ -126,13 +126,17 @@ func (c *cluster) offerValues(dir string) {
 
 // readValues merges files of values below a folder.
 func (c *cluster) readValues(dir string, names ...string) (map[string]any, error) {
+	return c.readValuesBy(parseValues, dir, names...)
+}
+
+func (c *cluster) readValuesBy(parse func([]byte) (map[string]any, error), dir string, names ...string) (map[string]any, error) {
 	all := map[string]any{}
 	for _, name := range names {
 		text, err := c.readBesideChart(dir, name)
 		if err != nil {
 			return nil, err
 		}
-		values, err := parseValues(text)
+		values, err := parse(text)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", c.shown(filepath.Join(dir, name)), err)
 		}
@@ -237,5 +241,8 @@ func withNullsAsText(value any) any {
 
 // parseValues merges all documents of a file, as Helm 4 does.
 func parseValues(text []byte) (map[string]any, error) {
-	return loader.LoadValues(bytes.NewReader(text))
+	return loader.LoadValues(bytes.NewReader(manifests.UTF8(text)))
 }
+
+// parseFirstDocument reads values as Flux does, also with Helm 4.
+func parseFirstDocument(text []byte) (map[string]any, error) { return common.ReadValues(text) }
