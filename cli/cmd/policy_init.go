@@ -82,10 +82,25 @@ func (a *app) runInit(f *initFlags, dir string) error {
 		f.command.PrintErrf("warning: Flux takes every YAML file of this folder for a manifest; "+
 			"add the line %s to .sourceignore at the top of the repository\n", gate.FileName)
 	}
+	if 2*proposal.ReadPolicyFiles < proposal.PolicyFiles {
+		f.command.PrintErrln(fewPoliciesWarning(dir, proposal))
+	}
 	return a.show(settings, func() error {
 		_, err := fmt.Fprintf(a.out, "%s\n%s", text, initSummary(file, linted, proposal))
 		return err
 	})
+}
+
+// fewPoliciesWarning is for settings that may leave the gate without most of the policies.
+func fewPoliciesWarning(dir string, p repo.Proposal) string {
+	check := "weir policy validate " + workspace.PrintableName(dir)
+	if p.Command != "" {
+		check += " --run-render"
+	}
+
+	const format = "warning: init has read %d of %s with policies; check that %s reads those of your cluster, " +
+		"and otherwise repeat init with --force, and with --root for the folders that deploy them"
+	return fmt.Sprintf(format, p.ReadPolicyFiles, spell.Count(p.PolicyFiles, "file"), check)
 }
 
 // propose ignores the present settings. It gives the files of --values their paths from the folder, as the settings have them.

@@ -1,6 +1,8 @@
 package cmd
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -76,4 +78,20 @@ func TestEncryptedValuesStopOnlyWhatMayDependOnThem(t *testing.T) {
 
 	write(t, "head/chart/keys.yaml", strings.Replace(password, "type:str", "type:bool", 1))
 	policySays(t, gateOnOpens, exitFailed, "encrypted switch")
+}
+
+func TestInitWarnsIfItReadsFewOfThePolicies(t *testing.T) {
+	const warning = "warning: init has read"
+	app := func(name string) []string {
+		return []string{name + "/kustomization.yaml", "resources: [all.yaml]", name + "/all.yaml", webAndDB + dbPolicy("ingress: [{ports: [{port: "+fmt.Sprint(len(name))+"}]}]")}
+	}
+
+	inRepository(t, slices.Concat(app("a"), app("bb"), app("examples/c"))...)
+	require.NotContains(t, policySays(t, "init", exitOK), warning)
+
+	inRepository(t, slices.Concat(app("a"), app("bb"), app("ccc"))...)
+	policySays(t, "init", exitOK, warning+" 1 of 3 files with policies; check that weir policy validate . reads", "--root")
+
+	inRepository(t, "helmfile.yaml", "releases: [{name: shop, chart: ./chart}]", "chart/Chart.yaml", chartFile, policyTemplate, openDB)
+	policySays(t, "init", exitOK, warning+" 0 of 1 file with policies; check that weir policy validate . --run-render reads")
 }

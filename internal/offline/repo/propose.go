@@ -27,6 +27,8 @@ type Proposal struct {
 	OtherDestinations []string
 	OtherValues       []string // files in the chosen charts
 	OtherCharts       []OtherChart
+
+	PolicyFiles, ReadPolicyFiles int // see countPolicyFiles
 }
 
 // Propose completes the user's options.
@@ -52,7 +54,9 @@ func (t *tree) propose() (p Proposal, err error) {
 	if len(t.Roots) == 0 {
 		roots = t.roots(all)
 		if command := t.proposeCommand(all, roots); command != "" && len(given.Set)+len(given.OwnValues) == 0 {
-			return Proposal{Options: given, Command: command}, nil
+			p = Proposal{Options: given, Command: command}
+			p.PolicyFiles, _ = t.deploy().countPolicyFiles(all)
+			return p, nil
 		}
 		t.Roots, p.OtherRoots = t.proposeRoots(all, roots)
 	}
@@ -74,6 +78,7 @@ func (t *tree) propose() (p Proposal, err error) {
 	c.documents()
 
 	p.Options = t.Options
+	p.PolicyFiles, p.ReadPolicyFiles = c.countPolicyFiles(all)
 	p.OtherValues = c.otherValues()
 	p.OtherCharts = c.otherCharts(all, roots)
 	isCluster := c.followed && len(c.seen) > 1 // the makers of a chart often add one deployer as a sample
@@ -94,6 +99,21 @@ func (t *tree) propose() (p Proposal, err error) {
 		p.OtherRoots = slices.DeleteFunc(p.OtherRoots, isTestData)
 	}
 	return p, nil
+}
+
+// countPolicyFiles counts the manifests and templates with policies, except the examples that were not read.
+func (c *cluster) countPolicyFiles(all *inventory) (total, read int) {
+	for file := range all.policies {
+		isRead := c.Visited[file] && !c.HasFailed(file)
+		if (!isRead && IsExample(relative(c.dir, filepath.Dir(file)))) || !c.isPolicyTemplate(file) {
+			continue
+		}
+		total++
+		if isRead {
+			read++
+		}
+	}
+	return total, read
 }
 
 func (c *cluster) hasRemoteInput() bool {
