@@ -127,19 +127,18 @@ func (s *solver) showsAll(trials []*trial, set switches) bool {
 	return !slices.ContainsFunc(trials, func(t *trial) bool { return !s.shows(t, set) })
 }
 
-// join puts the trials of a release into few groups.
+// join puts the trials of a release into few groups. It checks the earlier members once, since each check runs their templates.
 func (s *solver) join(trials []*trial) (groups []*group) {
-	for _, t := range trials {
-		i := slices.IndexFunc(groups, func(g *group) bool {
-			both := t.and(g.switches)
-			return both.String() == g.and(t.switches).String() && s.shows(t, both) && (len(both) == len(g.switches) || s.showsAll(g.trials, both))
-		})
-		if i < 0 {
-			i = len(groups)
-			groups = append(groups, &group{})
+	for len(trials) > 0 {
+		g := &group{trials[0].switches, []*trial{trials[0]}}
+		for _, t := range trials[1:] {
+			if both := t.and(g.switches); both.String() == g.and(t.switches).String() && s.shows(t, both) {
+				g.switches, g.trials = both, append(g.trials, t)
+			}
 		}
-		groups[i].switches = groups[i].and(t.switches)
-		groups[i].trials = append(groups[i].trials, t)
+		g.trials = slices.DeleteFunc(g.trials, func(t *trial) bool { return len(g.trials) > 1 && !s.shows(t, g.switches) })
+		trials = slices.DeleteFunc(slices.Clone(trials), func(t *trial) bool { return slices.Contains(g.trials, t) })
+		groups = append(groups, g)
 	}
 	return groups
 }
