@@ -58,6 +58,17 @@ func (s clauseSet) anyNear(c ownedClause, is func(ownedClause) bool) bool {
 	return slices.ContainsFunc(s.all, is)
 }
 
+// overrides reports whether a clause allows only what a rule denies for the same pods, whichever those are.
+// In the other tiers and in Calico's policies, the order decides instead.
+func (s clauseSet) overrides(c ownedClause) bool {
+	if c.verdict != types.Allow || c.rank.tier != types.TierNormal || c.of.Order != nil {
+		return false
+	}
+
+	c.verdict, c.request = types.Deny, ""
+	return s.anyNear(c, c.impliedBy)
+}
+
 // uncertain lists the changes that may affect pods which were not read. In a partial world these are the clauses that
 // one cluster has and the other does not imply, and those that gain or lose a pod or a namespace by its labels.
 // In a complete world, only a namespace without pods has such a change, because its pods come from elsewhere.
@@ -97,6 +108,7 @@ func (d *differ) uncertain() {
 			if opens && c.verdict == types.Allow && d.clusters[0].world.Mode != types.ModeAlways {
 				opens = sets[0].anyNear(c, c.mayBeRestrictedBy) // the first policy of a pod only closes
 			}
+			opens = opens && !sets[1].overrides(c)
 			cause := reported.of(c, opens)
 
 			n, ok := listed[c.of.Resource.ID()]
