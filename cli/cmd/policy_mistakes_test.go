@@ -45,7 +45,8 @@ func TestNotesAboutWhatIsOutsideTheInputAreSummedUp(t *testing.T) {
 	metrics := dbPolicy("ingress: [{from: [{" + inNamespaceNamed("monitoring") + "}]}]")
 	inRepository(t, "a.yaml", webAndDB+metrics+strings.ReplaceAll(metrics, "db", "web"))
 	require.Equal(t, 1, strings.Count(policySays(t, "lint .", exitOK, "monitoring (2 places)"), "WL201"))
+
+	// Selectors are not, because each may be a mistake of its own.
 	write(t, "a.yaml", remoteRelease+appNamed("other")+dbPolicy(ingressFromWeb))
-	require.Equal(t, 1, strings.Count(policySays(t, "lint . --skip-remote", exitOK, "not read (2 places)"), "WL20"))
-	policySays(t, "lint . --skip-remote -o json", exitOK, "WL202", "WL203")
+	policySays(t, "lint . --skip-remote", exitOK, "a.yaml:9: WL202 no-subject (note)", "a.yaml:10: WL203 no-peer (note)")
 }

@@ -187,7 +187,7 @@ func TestAMisspeltTestIsNeverDroppedSilently(t *testing.T) {
 	}
 }
 
-func TestTheSummaryListsRemoteReleasesInsteadOfMadeUpPeers(t *testing.T) {
+func TestTheSummaryCountsNeitherRemoteReleasesNorMadeUpPods(t *testing.T) {
 	release := func(namespace, name string) string {
 		return "{apiVersion: helm.toolkit.fluxcd.io/v2, kind: HelmRelease, metadata: {name: " + name + ", namespace: " + namespace + "}}\n---\n"
 	}
@@ -195,14 +195,13 @@ func TestTheSummaryListsRemoteReleasesInsteadOfMadeUpPeers(t *testing.T) {
 		return "{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: " + name + ", namespace: " + namespace + "}, spec: {podSelector: {matchLabels: {" +
 			labels + "}}, ingress: [{from: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: edge}}, podSelector: {matchLabels: {role: proxy}}}]}]}}\n---\n"
 	}
-	inRepository(t, "a.yaml", release("media", "music")+policy("media", "music", "app.kubernetes.io/name: music")+
-		release("media", "photos")+policy("media", "photos", "app.kubernetes.io/instance: photos, component: server")+
-		release("bank", "ledger")+policy("bank", "all", "")+
-		release("media", "films")+
+	inRepository(t, "a.yaml", appNamed("tool")+release("media", "music")+policy("media", "music", "app: music")+
 		"{apiVersion: argoproj.io/v1alpha1, kind: Application, metadata: {name: bundle}, spec: {source: {chart: bundle}}}\n---\n"+
 		"{apiVersion: argoproj.io/v1alpha1, kind: Application, metadata: {name: wiki}, spec: {source: {chart: wiki}, destination: {namespace: docs}}}")
 
-	out := policySays(t, "table -o summary", exitOK, "Unprotected: 0 of 3 workloads, and probably 2 of 5 remote releases",
-		"(2): docs/wiki, media/films\n", "not counted: 1 made-up pod")
-	require.NotContains(t, out, "edge/proxy")
+	policySays(t, "table -o summary", exitOK,
+		"Unprotected: 1 of 1 workload; remote charts are not checked\n",
+		"not counted: remote releases (2): docs/wiki, media/music\n",
+		"not counted: made-up pods (2): edge/proxy~, media/music~\n",
+		"Namespaces: 1\n  default: 1 workload, 0 isolated for ingress")
 }

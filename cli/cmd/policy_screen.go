@@ -55,11 +55,7 @@ func markUncertain(t *simulate.Table) {
 }
 
 func (a *app) printSummary(f *folder.Folder, c *simulate.Cluster) error {
-	sections, err := summary.Of(c, f.Sketch, f.RemoteReleases)
-	if err != nil {
-		return err
-	}
-	if err := summary.Write(a.out, sections, a.width); err != nil {
+	if err := summary.Write(a.out, summary.Of(c, f.RemoteReleases), a.width); err != nil {
 		return err
 	}
 
@@ -70,6 +66,6 @@ func (a *app) printSummary(f *folder.Folder, c *simulate.Cluster) error {
 	if f.Partial || len(f.Gaps) > 0 {
 		legend += "# parts of the input were not read; pods with ~ are made up, and so uncertain\n"
 	}
-	_, err = fmt.Fprint(a.out, legend)
+	_, err := fmt.Fprint(a.out, legend)
 	return err
 }

@@ -12,12 +12,12 @@ import (
 // WithoutRetired drops the changes of policies that are removed together with their workloads,
 // unless something that was not read may have pods in their namespace.
 func WithoutRetired(changes []simulate.UncertainChange, old, now *Folder) []simulate.UncertainChange {
-	if len(changes) == 0 || now.HasAllObjectsOf == nil || addsUnreadPods(old, now) {
+	if len(changes) == 0 || addsUnreadPods(old, now) {
 		return changes
 	}
 
 	return slices.DeleteFunc(changes, func(u simulate.UncertainChange) bool {
-		parts := slices.DeleteFunc(slices.Clone(old.Sketch.Policies), func(p *types.Policy) bool { return p.Resource.Placed() != u.Policy })
+		parts := old.policiesThat(func(p *types.Policy) bool { return p.Resource.Placed() == u.Policy })
 		return len(parts) > 0 && !slices.ContainsFunc(parts, func(p *types.Policy) bool { return !isRetired(p, old, now) })
 	})
 }
@@ -28,8 +28,7 @@ func isRetired(p *types.Policy, old, now *Folder) bool {
 		return false // it is not the policy of one application
 	}
 
-	mayMakePods := func(l filesource.LeftOut) bool { return !l.Harmless && namespaceOfLeftOut(l) == subject.Namespace }
-	if !now.HasAllObjectsOf(subject.Namespace) || slices.ContainsFunc(now.LeftOut, mayMakePods) {
+	if now.mayLackPodsOf(subject.Namespace) {
 		return false
 	}
 

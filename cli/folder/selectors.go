@@ -16,7 +16,7 @@ import (
 const Inferred = "~"
 
 // InferPods adds a pod for each selector of the policies that matches no known pod, if the
-// folders may lack pods. All folders get the same ones, so that they can be compared. It returns
+// folders may lack that pod. All folders get the same ones, so that they can be compared. It returns
 // their number.
 func InferPods(folders ...*Folder) (n int) {
 	if len(folders) == 0 {
@@ -24,18 +24,33 @@ func InferPods(folders ...*Folder) (n int) {
 	}
 
 	for i := range 1 + len(folders[0].Peers) {
+		var members []*Folder
 		var sketches []*simulate.Sketch
 		partial := false
 		for _, f := range folders {
 			read, s := f.member(i)
+			members = append(members, read)
 			sketches = append(sketches, s)
 			partial = partial || read.Partial
 		}
 		if partial {
-			n += inferPods(sketches, selectorsFor(sketches[0].Cluster, folders))
+			selectors := selectorsFor(sketches[0].Cluster, folders)
+			n += inferPods(sketches, slices.DeleteFunc(selectors, func(s labels.Selector) bool { return isForKnownPods(s, members) }))
 		}
 	}
 	return n
+}
+
+// isForKnownPods reports whether the versions of a cluster have the pods that a selector is meant for.
+// If it matches none of them it is broken, and a made-up pod would hide that.
+func isForKnownPods(s labels.Selector, versions []*Folder) bool {
+	wanted, _ := example(s)
+	misses := func(f *Folder) bool {
+		pod, _ := f.missedPod(s)
+		return pod != ""
+	}
+	mayLack := func(f *Folder) bool { return !f.HasAllPodsOf(wanted.Namespace) }
+	return !slices.ContainsFunc(versions, mayLack) || slices.ContainsFunc(versions, misses)
 }
 
 // selectorsFor returns the selectors that may match the pods of a cluster.

@@ -180,6 +180,7 @@ func compareAsWritten(old, now *folder.Folder, scope Scope) (simulate.Difference
 
 	d, err := simulate.Diff(before, after, query)
 	d.Uncertain = folder.WithoutRetired(d.Uncertain, old, now)
+	folder.ExplainMissedPods(&d, old, now)
 	if unresolved := folder.UnresolvedChanges(old, now); len(unresolved) > 0 {
 		d.Uncertain = append(d.Uncertain, unresolved...)
 		d.Rewritten = nil

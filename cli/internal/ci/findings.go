@@ -44,6 +44,8 @@ func Lint(side *workspace.Side, ignore []string) (LintResult, error) {
 	options := k8s.Options{ClusterName: clusterName, References: snap.References, IngressPods: side.IngressPods()}
 	sketch := folder.Sketch(snap, clusterName)
 	world := lintWorld(snap, sketch)
+	known := folder.Folder{Sketch: sketch, LeftOut: snap.LeftOut, HasAllObjectsOf: side.HasAllObjectsOf}
+	world.HasAllPodsOf = known.HasAllPodsOf
 	world.Engine = side.Engine()
 	if world.Mesh, err = side.Mesh(snap); err != nil {
 		return LintResult{}, err
@@ -165,7 +167,7 @@ func lintWorld(snap *filesource.Snapshot, sketch simulate.Sketch) lint.World {
 	return w
 }
 
-// SumUpNotes leaves one note for all pods that were not read, and one for each namespace outside the input.
+// SumUpNotes leaves one note for each namespace outside the input, and one for all that lack a Namespace object.
 func SumUpNotes(found []lint.Finding) []lint.Finding {
 	places := map[string]int{}
 	for _, f := range found {
@@ -196,8 +198,6 @@ func noteTopic(f lint.Finding) string {
 	}
 
 	switch f.Code {
-	case lint.NoSubject, lint.NoPeer, lint.UnknownPort:
-		return "selectors or port names match no known pod, and may be meant for pods that were not read"
 	case lint.NoNamespace:
 		return f.Reason
 	case lint.NoNamespaceObject:

@@ -220,10 +220,8 @@ func (s *Side) read(read func(filesource.Options) (*folder.Folder, error)) (*fol
 	}
 	if result := s.Repository(); result != nil {
 		f.RemoteReleases = result.RemoteReleases
-		if len(s.addedPaths()) == 0 {
-			f.HasAllObjectsOf = result.HasAllObjectsOf
-		}
 	}
+	f.HasAllObjectsOf = s.HasAllObjectsOf
 	f.Sketch.Engine = s.Engine()
 	s.last = f
 	s.Warn(f.Unread...)
@@ -244,6 +242,12 @@ func (s *Side) read(read func(filesource.Options) (*folder.Folder, error)) (*fol
 }
 
 // addedPaths returns the paths that are read after the side's own.
+// HasAllObjectsOf reports whether all that was not read is known to be deployed into other namespaces.
+func (s *Side) HasAllObjectsOf(namespace string) bool {
+	result := s.Repository()
+	return result != nil && len(s.addedPaths()) == 0 && !s.reader.options.Alone && result.HasAllObjectsOf(namespace)
+}
+
 func (s *Side) addedPaths() []string {
 	if context := s.reader.options.Context; context != "" {
 		return append(slices.Clip(s.more), context)

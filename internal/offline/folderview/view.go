@@ -59,14 +59,9 @@ func (v *View) Table() (any, error) {
 		return nil, fmt.Errorf("%w (flags of weir policy table)", err)
 	}
 
-	sections, err := summary.Of(cluster, f.Sketch, f.RemoteReleases)
-	if err != nil {
-		return nil, err
-	}
-
 	v.cluster = cluster
 	v.table = tables[0]
-	return map[string]any{"path": f.Path, "summary": sections, "table": v.table, "unread": append([]string{}, f.Unread...)}, nil
+	return map[string]any{"path": f.Path, "summary": summary.Of(cluster, f.RemoteReleases), "table": v.table, "unread": append([]string{}, f.Unread...)}, nil
 }
 
 // Explain explains the cell "ROW>COLUMN" of the last table.

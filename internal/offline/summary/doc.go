@@ -3,9 +3,7 @@
 //
 // Of returns four sections: unprotected workloads, what the internet reaches, what reaches the
 // internet, and the namespaces. Write cuts them to a width and a few lines each.
-// Where pods are missing, the first section lists remote releases instead of made-up peers (missing.go).
-//
-// A made-up pod counts only if a policy isolates it.
+// Remote releases and made-up pods are named, but count neither as isolated nor as unprotected.
 //
 // # Neighbours
 //

@@ -20,29 +20,43 @@ type Section struct {
 	Lines []string `json:"lines"`
 }
 
-// Of sums up the cluster of a sketch. releases holds the NAMESPACE/NAME of those whose pods are not known.
-func Of(c *simulate.Cluster, sketch simulate.Sketch, releases []string) ([]Section, error) {
-	all, peers := withoutMerePeers(c.Exposures())
-	open, err := unselected(sketch, all, releases)
-	if err != nil {
-		return nil, err
-	}
+// Of sums up a cluster. releases holds the NAMESPACE/NAME of those whose pods are not known.
+func Of(c *simulate.Cluster, releases []string) []Section {
+	all := c.Exposures()
+	known, madeUp := withoutMadeUp(all)
 
-	first := unprotected(all, slices.DeleteFunc(c.HostPods(), func(name string) bool { return podname.Peer(name) != "" }))
+	first := unprotected(known, slices.DeleteFunc(c.HostPods(), func(name string) bool { return podname.Peer(name) != "" }))
 	if len(releases) > 0 {
-		first.Title += fmt.Sprintf(", and probably %d of %s", len(open), spell.Count(len(releases), "remote release"))
-		first.Lines = append(first.Lines, lines(map[string][]string{"releases that no ingress policy selects by name or namespace": open})...)
+		first.Title += "; remote charts are not checked"
 	}
-	if peers > 0 {
-		first.Lines = append(first.Lines, fmt.Sprintf("not counted: %s that no policy isolates", spell.Count(peers, "made-up pod")))
-	}
+	first.Lines = append(first.Lines, lines(map[string][]string{"not counted: remote releases": releases})...)
+	first.Lines = append(first.Lines, lines(map[string][]string{"not counted: made-up pods": madeUp})...)
 
 	return []Section{
 		first,
 		internet("Policies let the internet reach", all, types.Ingress),
 		internet("Policies let out to the internet", all, types.Egress),
-		namespaces(all),
-	}, nil
+		namespaces(known),
+	}
+}
+
+// withoutMadeUp takes out the pods that were made from selectors. That a policy isolates one says nothing about any real pod.
+func withoutMadeUp(all []simulate.Exposure) (known []simulate.Exposure, madeUp []string) {
+	for _, e := range all {
+		pods := e.Pods
+		e.Pods = nil
+		for _, pod := range pods {
+			if strings.HasSuffix(pod, "~") {
+				madeUp = append(madeUp, pod)
+			} else {
+				e.Pods = append(e.Pods, pod)
+			}
+		}
+		if len(e.Pods) > 0 {
+			known = append(known, e)
+		}
+	}
+	return known, madeUp
 }
 
 func unprotected(all []simulate.Exposure, hostPods []string) Section {

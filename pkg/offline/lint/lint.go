@@ -40,6 +40,9 @@ type World struct {
 	StandIns   *standin.Set                     // the addresses that stand for Services
 	Setup      standin.Setup                    // what the input shows of the nodes
 	Engine     string                           // another plugin that enforces the NetworkPolicies too; empty: none is known
+
+	// HasAllPodsOf reports whether a partial world lacks no pod of a namespace; nil: it may lack any.
+	HasAllPodsOf func(namespace string) bool
 }
 
 // Namespace is a Namespace object, or a namespace of pods without one.

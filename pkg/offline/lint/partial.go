@@ -25,6 +25,9 @@ func (l *linter) doubtAbsences() {
 	for i := range l.found {
 		f := &l.found[i]
 		refutable := l.world.Partial && slices.Contains(absences, f.Code) && !l.typos[f.Reason]
+		if refutable && f.Code == NoSubject && l.world.HasAllPodsOf != nil {
+			refutable = !l.world.HasAllPodsOf(f.Resource.Namespace)
+		}
 		f.Unsure = f.Unsure || l.outside[f.Reason] || refutable
 	}
 }
