@@ -203,5 +203,6 @@ func TestTheSummaryCountsNeitherRemoteReleasesNorMadeUpPods(t *testing.T) {
 		"Unprotected: 1 of 1 workload; remote charts are not checked\n",
 		"not counted: remote releases (2): docs/wiki, media/music\n",
 		"not counted: made-up pods (2): edge/proxy~, media/music~\n",
+		"Policies let the internet reach: 1 workload\n",
 		"Namespaces: 1\n  default: 1 workload, 0 isolated for ingress")
 }

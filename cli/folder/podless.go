@@ -32,6 +32,7 @@ func isInferred(p simulate.SketchedPod) bool { return strings.HasSuffix(p.Name, 
 
 // missedPod returns the pod of which a selector asks for all labels, and for further ones that it lacks.
 // That happens when a chart gives its policy the labels of the Deployment instead of those of the pod.
+// Of several it takes the one with the fewest labels, because the pod of a chart's test has nearly all.
 func (f *Folder) missedPod(s labels.Selector) (name string, lacking []string) {
 	wanted, _ := example(s)
 	for _, pod := range f.Sketch.Pods {
@@ -44,11 +45,11 @@ func (f *Folder) missedPod(s labels.Selector) (name string, lacking []string) {
 			own, has := pod.Labels[key]
 			return has && own == value
 		})
-		if len(further)+len(pod.Labels) == len(wanted.Labels) {
-			return pod.Key(), slices.Sorted(maps.Keys(further))
+		if len(further)+len(pod.Labels) == len(wanted.Labels) && len(further) > len(lacking) {
+			name, lacking = pod.Key(), slices.Sorted(maps.Keys(further))
 		}
 	}
-	return "", nil
+	return name, lacking
 }
 
 // ExplainMissedPods says which changed policies select no pod because they ask too much of one. If such a policy

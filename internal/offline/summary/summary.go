@@ -40,18 +40,13 @@ func Of(c *simulate.Cluster, releases []string) []Section {
 	}
 }
 
+func isMadeUp(pod string) bool { return strings.HasSuffix(pod, "~") }
+
 // withoutMadeUp takes out the pods that were made from selectors. That a policy isolates one says nothing about any real pod.
 func withoutMadeUp(all []simulate.Exposure) (known []simulate.Exposure, madeUp []string) {
 	for _, e := range all {
-		pods := e.Pods
-		e.Pods = nil
-		for _, pod := range pods {
-			if strings.HasSuffix(pod, "~") {
-				madeUp = append(madeUp, pod)
-			} else {
-				e.Pods = append(e.Pods, pod)
-			}
-		}
+		madeUp = append(madeUp, slices.DeleteFunc(slices.Clone(e.Pods), func(pod string) bool { return !isMadeUp(pod) })...)
+		e.Pods = slices.DeleteFunc(slices.Clone(e.Pods), isMadeUp)
 		if len(e.Pods) > 0 {
 			known = append(known, e)
 		}
@@ -80,6 +75,10 @@ func internet(title string, all []simulate.Exposure, dir types.Direction) Sectio
 	anywhere, somewhere := map[string][]string{}, map[string][]string{}
 	n := 0
 	for _, e := range all {
+		if !e.Isolated[dir] { // a made-up pod may only lack the label by which a policy isolates the real one
+			e.Pods = slices.DeleteFunc(slices.Clone(e.Pods), isMadeUp)
+		}
+
 		wide, narrow := e.Anywhere[dir].String(), e.Somewhere[dir].String()
 		if wide != "" {
 			anywhere[wide] = append(anywhere[wide], e.Pods...)
