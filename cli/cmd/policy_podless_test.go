@@ -33,7 +33,7 @@ func TestAPodIsMadeUpOnlyWhereSomethingUnreadMayMakeIt(t *testing.T) {
 			inChange(t, tree{"a.yaml": c.beside, "policy.yaml": policyFor("app: queue", ingressFromWeb)}, tree{"policy.yaml": policyFor("app: queue", "ingress: [{}]")})
 
 			require.Equal(t, c.isMadeUp, strings.Contains(policySays(t, "table base", exitOK), "default/queue~"))
-			policySays(t, gateWithRemote, exitNo, "diff      failed", "NetworkPolicy default/db")
+			policySays(t, gateWithRemote, exitNo, "diff      failed", "app=queue")
 		})
 	}
 }
@@ -82,9 +82,10 @@ func TestAnAllowUnderADenyOfEverythingOpensNothing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			deny := "{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: deny}, spec: {endpointSelector: " + c.subject + ", " + c.deny + "}}"
-			inChange(t, tree{"a.yaml": appNamed("web") + remoteRelease + deny}, tree{"b.yaml": allow})
-
-			policySays(t, gateWithRemote+" --ignore WL301", c.code, "203.0.113.0/24")
+			for _, pods := range []string{appNamed("web") + remoteRelease, appNamed("other")} {
+				inChange(t, tree{"a.yaml": pods + deny}, tree{"b.yaml": allow})
+				policySays(t, gateWithRemote+" --ignore WL202,WL301", c.code, "203.0.113.0/24")
+			}
 		})
 	}
 }

@@ -2,6 +2,7 @@ package simulate
 
 import (
 	"slices"
+	"sync"
 
 	"github.com/weirnet/weir/internal/offline/rulediff"
 	"github.com/weirnet/weir/pkg/labels"
@@ -95,6 +96,7 @@ func (d *differ) unmatched() {
 		}
 	}
 	listed, rewritten := map[string]int{}, map[string]bool{}
+	now := sync.OnceValue(func() clauseSet { return newClauseSet(d.clusters[1].world.Policies, tied) })
 	var only [2][]rulediff.Clause
 	for i, c := range slices.Backward(d.clusters) { // the new place of a policy is shown
 		closes := [...]types.Verdict{types.Allow, types.Deny}[i] // if it is removed, or added
@@ -119,7 +121,7 @@ func (d *differ) unmatched() {
 					n = len(d.Unmatched)
 					listed[p.Resource.ID()], d.Unmatched = n, append(d.Unmatched, UnmatchedChange{Policy: p.Resource.Placed()})
 				}
-				d.Unmatched[n].MayOpen = d.Unmatched[n].MayOpen || cl.verdict != closes
+				d.Unmatched[n].MayOpen = d.Unmatched[n].MayOpen || (cl.verdict != closes && !now().overrides(ownedClause{cl, p, peer}))
 				if u := &d.Unmatched[n]; missing != "" {
 					u.Reason = missingClusterReason(missing)
 					u.File, u.Line = p.Resource.File, p.Resource.Line
