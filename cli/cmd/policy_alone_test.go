@@ -248,7 +248,7 @@ func TestAChangeOfAFailingChartIsExplainedOrNamed(t *testing.T) {
 		"a new chart":          {tree{"a.yaml": appNamed("api")}, failingChart, "no pod becomes allow"},
 		"a selected label":     {failingChart, tree{"chart/templates/pods.yaml": strings.Replace(pods, "{app: batch}", "{app: db}", 1)}, "default/batch ingress becomes isolated"},
 		"a further network":    {failingChart, tree{"chart/templates/pods.yaml": pods + withNetwork}, "what policies select: k8s.v1.cni.cncf.io/networks"},
-		"a refused policy":     {failingChart, tree{"chart/templates/policy.yaml": dbPolicy("ingress: [{form: []}]")}, `adds to ingress: {"form":[]}`},
+		"a refused policy":     {failingChart, tree{"chart/templates/policy.yaml": dbPolicy("ingress: [{form: []}]")}, "+     - form: []"},
 		"a file without type":  {failingChart.with("chart/templates/policy", ""), tree{"chart/templates/policy": webPolicy("ingress: [{}]")}, "becomes isolated"},
 		"a value to pass on":   {failingChart, tree{"chart/values.yaml": "{client: web, networkPolicy: false}"}, "a remote chart or an operator may make policies"},
 	} {

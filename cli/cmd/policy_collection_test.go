@@ -45,7 +45,7 @@ func TestAPodThatEvadesThePoliciesOfAnotherChartIsNotJudged(t *testing.T) {
 			policySays(t, gateOnOpens, exitNo, "not judged", "hostNetwork")
 
 			inChange(t, guarded.with(file, under(condition, pod)), tree{file: under(condition, pod+"  hostNetwork: false")})
-			policySays(t, gateOnOpens, exitOK, "nothing differs")
+			policySays(t, gateOnOpens, exitOK, onlyUnread)
 		})
 	}
 }

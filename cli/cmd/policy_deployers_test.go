@@ -96,7 +96,7 @@ func TestAFirstInstallationClearsNoConditionAboutLaterOnes(t *testing.T) {
 	base := shopChart.with("a.yaml", fluxChartWith(""))
 	for _, condition := range []string{".Release.IsInstall", `not (lookup "v1" "Namespace" "" "shop")`} {
 		inChange(t, base, tree{file: under(condition, shopChart[file])})
-		policySays(t, gateOnOpens, exitNo, "not judged: the condition if "+condition+" is new")
+		policySays(t, gateOnOpens, exitNo, "not judged: the template has changed, which alters a condition", "+ {{ if "+condition+" }}")
 	}
 
 	base = base.with(file, withBranch("and .Release.IsUpgrade .Values.open"))

@@ -141,7 +141,7 @@ func TestARepairPassesButNoEditOfAPolicyThatStaysWrong(t *testing.T) {
 	}
 	inChange(t, shopApp.with("app/kustomization.yaml", "resources: [missing.yaml, policy.yaml]"), nil)
 	write(t, "head/app/pods.yaml", webAndDB)
-	policySays(t, "ci base head --new-only", exitOK, "1 change not compared; no policy was read")
+	policySays(t, "ci base head --new-only", exitOK, onlyUnread+"; no policy was read")
 	write(t, "head/app/policy.yaml", openDB)
 	policySays(t, "ci base head --new-only", exitFailed, "policy.yaml: not read")
 }
@@ -172,7 +172,7 @@ func TestAfterInitNoCommandNeedsAFlag(t *testing.T) {
 	policySays(t, "init", exitFailed, "--force")
 	write(t, "dev/policy.yaml", openDB)
 	policySays(t, "diff HEAD .", exitFailed, "--exclude dev/policy.yaml")
-	policySays(t, "ci HEAD .", exitOK, "do not deploy it", "1 change not compared")
+	policySays(t, "ci HEAD .", exitOK, "do not deploy it", "1 change not compared", "adds allow of ingress from any peer on all ports")
 	write(t, "dev/kustomization.yaml", "{resources: [../app], patches: [{path: policy.yaml}]}")
 	policySays(t, "ci HEAD .", exitNo, "WL401", "(in dev)")
 }

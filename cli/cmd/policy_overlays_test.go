@@ -31,7 +31,7 @@ func TestAnOverlayThatFailsOnBothSidesHidesNoChange(t *testing.T) {
 			policySays(t, gateOnOpens, exitFailed, "commonLabels.app")
 
 			write(t, "head/"+file, overlayWithSecret+"images: [{name: web, newTag: v2}]")
-			policySays(t, gateOnOpens, exitOK, "1 change not compared")
+			policySays(t, gateOnOpens, exitOK, onlyUnread)
 		}
 	}
 }

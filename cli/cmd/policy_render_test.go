@@ -131,7 +131,7 @@ func TestAChangeThatRenderDoesNotShowIsNamed(t *testing.T) {
 		code int
 		says string
 	}{
-		"envs/other.yaml":             {"caller: batch", exitOK, "another environment"},
+		"envs/other.yaml":             {"caller: batch", exitOK, "changed, but not read: head/envs/other.yaml"},
 		"chart/templates/policy.yaml": {openDB, exitNo, "render prints the same policies"},
 		"by-hand/policy.yaml":         {openDB, exitFailed, "--root"},
 		"net.tf":                      {`resource "kubernetes_network_policy" "db" {}`, exitNo, "Terraform is not run"},
@@ -201,8 +201,8 @@ func TestThePrintedEnvironmentDoesNotHideTheChangeOfAnother(t *testing.T) {
 		says          string
 	}{
 		"a tag":                      {values("new", "24"), values("old", "24"), exitOK, onlyUnread},
-		"both tags":                  {values("new", "24"), values("new", "24"), exitOK, "not compared"},
-		"a narrowing beside a tag":   {values("old", "25"), values("new", "24"), exitOK, "1 change not compared"},
+		"both tags":                  {values("new", "24"), values("new", "24"), exitOK, "2 changed files not read"},
+		"a narrowing beside a tag":   {values("old", "25"), values("new", "24"), exitOK, "2 changed files not read"},
 		"an opening":                 {values("old", "24"), values("old", "23"), exitNo, notJudged},
 		"an opening beside a tag":    {values("new", "24"), values("old", "23"), exitNo, notJudged},
 		"an opening and a narrowing": {values("old", "25"), values("old", "23"), exitNo, notJudged},

@@ -90,6 +90,24 @@ func TestARuleThatIsFoundByItsShapeIsShownAndNotJudged(t *testing.T) {
 	}
 }
 
+func TestARemoteReleaseMayLeaveOrMoveWithItsRules(t *testing.T) {
+	release := releaseWith("extraIngress: [" + ruleFrom("192.0.2.0/24") + "]")
+	in := func(namespace string) string {
+		return strings.Replace(release, "{name: shop}", "{name: shop, namespace: "+namespace+"}", 1)
+	}
+	for _, now := range []string{"", in("docs")} {
+		inChange(t, guardedDB.with("r.yaml", in("wiki")), tree{"r.yaml": now})
+		require.NotContains(t, commentOf(t, "", exitOK), "Changed rules")
+	}
+}
+
+func TestARuleForAServiceThatWasNotReadStandsAmongTheChangedOnes(t *testing.T) {
+	const toCache = "{toServices: [{k8sService: {serviceName: cache}}]}"
+	base := guardedDB.with("r.yaml", remoteRelease).with("policy.yaml", webPolicy("egress: [{toCIDR: [10.0.0.0/24]}]"))
+	inChange(t, base, tree{"policy.yaml": webPolicy("egress: [{toCIDR: [10.0.0.0/25]}, " + toCache + "]")})
+	requireLeadsWith(t, commentOf(t, "", exitNo), "adds allow of egress to 10.0.0.0/25", "adds spec.egress[1].toServices", "cache")
+}
+
 func TestARuleHidesNoSwitchOfARemoteChart(t *testing.T) {
 	values := func(enabled, cidr string) string {
 		return releaseWith("networkPolicy: {enabled: " + enabled + ", ingress: [" + ruleFrom(cidr) + "]}")

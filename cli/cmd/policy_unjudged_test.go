@@ -300,7 +300,7 @@ func TestLabelsInFilesWithoutVerdictsAreNamed(t *testing.T) {
 		"ns/ns.yaml":             namespace,
 	}
 	inChange(t, base, tree{"ns/ns.yaml": trusted})
-	policySays(t, "ci base head", exitOK, "changes the label trusted, which policies select, but it is not deployed together with a policy")
+	policySays(t, "ci base head", exitOK, "changed, but not read: head/ns/ns.yaml")
 
 	base = base.with(".weir.yaml", "{new-only: true, fail-on-diff: opens}").with("ns/kustomization.yaml", "resources: [ns.yaml, missing.yaml]")
 	inChange(t, base, tree{"ns/ns.yaml": trusted})
@@ -336,7 +336,7 @@ func TestWhatAKustomizationDoesToRemotePodsIsNotJudged(t *testing.T) {
 func TestALabelInAChartWithoutPoliciesStopsNothing(t *testing.T) {
 	base := shopChart.with(".weir.yaml", "{root: [chart], fail-on-diff: opens}").with("wiki/Chart.yaml", chartFile).with("wiki/templates/a.yaml", appNamed("wiki"))
 	inChange(t, base, tree{"wiki/templates/a.yaml": appNamed("web")})
-	policySays(t, "ci base head", exitOK, "changes the label app, which policies select, but it is not deployed together with a policy")
+	policySays(t, "ci base head", exitOK, "changed, but not read: head/wiki/templates/a.yaml")
 }
 
 func TestNoChangeInATemplateOfValuesIsJudged(t *testing.T) {
@@ -362,7 +362,7 @@ func TestNoChangeInATemplateOfValuesIsJudged(t *testing.T) {
 func TestTheValuesOfAChartsOwnTestsStopNothing(t *testing.T) {
 	for _, file := range []string{"chart/ci/open-values.yaml", "chart/tests/values.yaml", "chart/.fixtures/open.yaml"} {
 		inChange(t, shopChart, tree{file: "client: batch"})
-		policySays(t, "ci base head --fail-on-diff any", exitOK, "it is for the tests of its chart")
+		policySays(t, "ci base head --fail-on-diff any", exitOK, onlyUnread)
 
 		write(t, "base/"+strings.Replace(file, "chart", "gone", 1), "networkPolicy: {enabled: true}")
 		write(t, "base/gone/Chart.yaml", chartFile)

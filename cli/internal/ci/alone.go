@@ -7,11 +7,14 @@ import (
 	"reflect"
 	"slices"
 
+	"sigs.k8s.io/yaml"
+
 	"github.com/weirnet/weir/cli/folder"
 	"github.com/weirnet/weir/cli/internal/workspace"
 	"github.com/weirnet/weir/internal/offline/changes"
 	"github.com/weirnet/weir/internal/offline/chartalone"
 	"github.com/weirnet/weir/internal/offline/repo"
+	"github.com/weirnet/weir/internal/offline/rulediff"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
@@ -52,7 +55,7 @@ func explainAlone(side *workspace.Side, all []changes.Alone) (diffs []AloneDiff)
 
 		if out.Diff.Empty() {
 			out.Diff.Rewritten = nil
-			out.Rules = firstLines(a.Lines(), maxRules)
+			out.Rules = firstLines(changedLines(a.Rendering), maxRules)
 		}
 		if err != nil {
 			out.Rules = append(out.Rules, spell.Printable("no verdicts: "+err.Error()))
@@ -60,6 +63,16 @@ func explainAlone(side *workspace.Side, all []changes.Alone) (diffs []AloneDiff)
 		diffs = append(diffs, out)
 	}
 	return diffs
+}
+
+// changedLines compares the policies as YAML, for want of verdicts.
+func changedLines(r chartalone.Rendering) (lines []string) {
+	old, _ := yaml.Marshal(r.Old) // they came from YAML
+	now, _ := yaml.Marshal(r.Now)
+	for _, c := range rulediff.ByText("", string(old), string(now)) {
+		lines = append(lines, c.Lines...)
+	}
+	return lines
 }
 
 // opensAlone tells an opening that the deployed comparison judges better, because that has the real pods.

@@ -11,6 +11,7 @@ import (
 	"github.com/weirnet/weir/cli/folder"
 	"github.com/weirnet/weir/cli/internal/peering"
 	"github.com/weirnet/weir/cli/internal/workspace"
+	"github.com/weirnet/weir/internal/offline/rulediff"
 	"github.com/weirnet/weir/pkg/offline/lint"
 	"github.com/weirnet/weir/pkg/offline/render"
 	"github.com/weirnet/weir/pkg/offline/simulate"
@@ -181,9 +182,14 @@ func compareAsWritten(old, now *folder.Folder, scope Scope) (simulate.Difference
 	d, err := simulate.Diff(before, after, query)
 	d.Uncertain = folder.WithoutRetired(d.Uncertain, old, now)
 	folder.ExplainMissedPods(&d, old, now)
+
+	// No scope hides a rule whose Service or CIDR group was not read, because it may be for any end.
 	if unresolved := folder.UnresolvedChanges(old, now); len(unresolved) > 0 {
 		d.Uncertain = append(d.Uncertain, unresolved...)
 		d.Rewritten = nil
+		for _, u := range unresolved {
+			d.Rules = append(d.Rules, rulediff.Change{Place: u.Policy, Verb: rulediff.Edits, Lines: u.Rules})
+		}
 	}
 	return d, err
 }

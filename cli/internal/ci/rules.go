@@ -1,6 +1,7 @@
 package ci
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,7 +17,9 @@ func (r Rest) ChangedRules(d simulate.Difference, others []EnvironmentDiff) (all
 	seen := map[string]bool{}
 	add := func(rules []rulediff.Change, only string) {
 		for _, c := range rules {
-			if key := fmt.Sprint(c); !seen[key] {
+			unplaced := c // the renderings of one policy differ in its place
+			unplaced.Place = cmp.Or(c.Policy, c.Place)
+			if key := fmt.Sprint(unplaced); !seen[key] {
 				seen[key] = true
 				c.Only = only
 				all = append(all, c)

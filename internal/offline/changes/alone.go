@@ -257,6 +257,8 @@ func (j *judgedCharts) open(dir string) (releases []chartalone.Release) {
 		releases = append(releases, r)
 
 		j.origins[r] = origin{dir: dir, valuesFile: cmp.Or(settings[:]...).valuesFile}
+
+		// A chart that Flux, Argo CD or kustomize installs meets the default denies of its real cluster instead.
 		if now := settings[1]; now != nil && now.use.IsRoot() {
 			deployed, file := r.Deployed()
 			j.compareUnderDefaultDeny(deployed, file, r.Namespace(), func(deny string) bool { return now.use.By.Visited[j.now.Path(deny)] })

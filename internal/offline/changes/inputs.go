@@ -61,10 +61,7 @@ func (c *comparison) changedInputs(names []string) (inputs []changedInput) {
 	for _, name := range names {
 		oldText, newText := c.old.text(name), c.now.text(name)
 		in := changedInput{name: name, words: changedWords(withoutComments(oldText), withoutComments(newText)), edits: edits}
-
-		old, oldErr := manifests.Parse(oldText)
-		now, newErr := manifests.Parse(newText)
-		if oldErr == nil && newErr == nil && manifests.HasExtension(name) && !c.now.isTemplate(name) {
+		if old, now, ok := c.documents(name); ok {
 			in.leaves = changedLeaves(documentLeaves(old), documentLeaves(now))
 		}
 
@@ -107,31 +104,17 @@ func (in changedInput) mayHaveAlteredPolicies(effect outputEffect) bool {
 	return !in.isShownBy(effect.inAll) || slices.ContainsFunc(slices.Collect(maps.Keys(in.words)), isInPolicies)
 }
 
-// checkInputs names each change that the output does not show. One that concerns policies is not judged,
+// checkInputs takes a change that concerns policies and that the output does not show for not judged,
 // unless the printed policies differ and no other file can be the cause.
 func (c *comparison) checkInputs(names []string, effect outputEffect) {
-	const unshown = "the output of render may not show all changes of the file; they may be for another environment"
-
-	var counted []string
-	for _, name := range names {
-		if c.now.Excludes(name) || c.hasMoved(name) {
-			c.note(name, 0, unshown)
-		} else {
-			counted = append(counted, name)
-		}
-	}
-
-	inputs := c.changedInputs(counted)
+	inputs := c.changedInputs(slices.DeleteFunc(names, func(name string) bool { return c.now.Excludes(name) || c.hasMoved(name) }))
 	for _, in := range inputs {
 		isOtherCause := func(other changedInput) bool { return other.name != in.name && other.mayHaveAlteredPolicies(effect) }
 		isCause := effect.altersPolicies && !slices.ContainsFunc(inputs, isOtherCause)
 
-		switch setting := c.unshownSetting(in, effect); {
-		case setting != "" && !isCause:
+		if setting := c.unshownSetting(in, effect); setting != "" && !isCause {
 			c.notJudged(in.name, 0, "the file changes "+setting+", which the output of render does not show; if it is for another environment, "+
 				"exclude it and give that its own run (https://weirnet.github.io/weir/render/#other-environments)")
-		case setting != "" || !in.isShownBy(effect.inAll):
-			c.note(in.name, 0, unshown)
 		}
 	}
 }

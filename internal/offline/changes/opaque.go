@@ -66,7 +66,11 @@ func (c *comparison) checkOpaque() {
 // checkRemote stops the gate for a changed setting of policies, unless that is a rule, which the reviewer can judge.
 func (c *comparison) checkRemote(key string, input repo.OpaqueInput, old, now leaves) {
 	file := c.now.Shown(input.File)
-	rules := shapesBetween(input.Name+", "+file, c.old.Opaque[key].Content, c.now.Opaque[key].Content)
+	var rules []rulediff.Change
+	if is, remains := c.now.Opaque[key]; remains { // else its rules go together with its pods
+		was, _ := c.formerVersionOf(key)
+		rules = shapesBetween(input.Name+", "+file, was.Content, is.Content)
+	}
 	rest := slices.DeleteFunc(changedLeaves(old, now), func(leaf [2]string) bool {
 		path := listIndex.ReplaceAllString(leaf[0], "") + "."
 		return slices.ContainsFunc(rules, func(r rulediff.Change) bool { return r.Field != "" && strings.Contains(path, r.Field+".") })
@@ -75,9 +79,7 @@ func (c *comparison) checkRemote(key string, input repo.OpaqueInput, old, now le
 	switch setting := policySetting(rest, c.selected); {
 	case setting != "":
 		c.stop(input.File, input.Line, input.Name+" is remote, and changes "+setting, "compare the outputs of helm template with weir policy diff")
-		if len(rules) == 0 || policyWord.MatchString(setting) {
-			rules = append(rules, changedSettings(input.Name+" ("+file+")", old, now)...)
-		}
+		rules = append(rules, changedSettings(input.Name+" ("+file+")", rest, now)...)
 	case len(rules) > 0:
 		c.notJudged(input.File, input.Line, input.Name+" is remote, and changes a rule")
 	default:
@@ -127,10 +129,7 @@ func firstChangedPath(old, now leaves) (path string) {
 // checkRemotePods judges a change of a remote source that sets no policy, by what it does to the pods.
 func (c *comparison) checkRemotePods(key string, input repo.OpaqueInput) {
 	now, remains := c.now.Opaque[key]
-	old, existed := c.old.Opaque[key]
-	if !existed {
-		old, existed = c.formerPlaceOf(now)
-	}
+	old, existed := c.formerVersionOf(key)
 
 	// A release whose namespace was not known cannot be said to move.
 	if existed && old.Namespace == "" && now.Namespace != "" {
@@ -164,9 +163,13 @@ func (c *comparison) checkRemotePods(key string, input repo.OpaqueInput) {
 	c.notJudged(input.File, input.Line, input.Name+" is remote, and "+effect)
 }
 
-// formerPlaceOf finds a remote source that the change has moved to another namespace or file.
-func (c *comparison) formerPlaceOf(input repo.OpaqueInput) (old repo.OpaqueInput, found bool) {
-	first := ""
+// formerVersionOf also finds a remote source that the change has moved to another namespace or file.
+func (c *comparison) formerVersionOf(key string) (old repo.OpaqueInput, found bool) {
+	if was, ok := c.old.Opaque[key]; ok {
+		return was, true
+	}
+
+	input, first := c.now.Opaque[key], ""
 	for key, other := range c.old.Opaque {
 		if _, remains := c.now.Opaque[key]; !remains && other.Name == input.Name && (!found || key < first) {
 			old, found = other, true

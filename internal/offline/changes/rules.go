@@ -39,7 +39,7 @@ func (c *comparison) onlyDescribes(name string) bool {
 func (c *comparison) documents(name string) (old, now []*manifests.Object, ok bool) {
 	old, oldErr := manifests.Parse(c.old.text(name))
 	now, newErr := manifests.Parse(c.now.text(name))
-	return old, now, oldErr == nil && newErr == nil && manifests.HasExtension(name) && !c.now.isTemplate(name) && !c.old.isTemplate(name)
+	return old, now, oldErr == nil && newErr == nil && manifests.HasExtension(name) && !c.now.isTemplate(name)
 }
 
 // rulesIn returns the changed rules of a file: by their shape, or else as the lines that concern policies.
@@ -52,7 +52,7 @@ func (c *comparison) rulesIn(name string) []rulediff.Change {
 	if rules := c.shapesIn(name); len(rules) > 0 {
 		return rules
 	}
-	return changedSettings(file, documentLeaves(old), documentLeaves(now))
+	return changedSettings(file, changedLeaves(documentLeaves(old), documentLeaves(now)), documentLeaves(now))
 }
 
 // policyLines returns the parts of a template or a program that define policies.
@@ -65,19 +65,19 @@ func (s *side) policyLines(name string) string {
 }
 
 // changedSettings shows the changed values below a key such as networkPolicy.
-func changedSettings(file string, old, now leaves) []rulediff.Change {
-	changed := changedLeaves(old, now)
-	lines := func(l leaves) string {
-		var b strings.Builder
-		for _, leaf := range changedLeaves(nil, l) {
-			if policyWord.MatchString(leaf[0]) && slices.Contains(changed, leaf) {
-				b.WriteString(strings.TrimPrefix(leaf[0], ".") + ": " + leaf[1] + "\n")
-			}
-		}
-		return b.String()
+func changedSettings(file string, changed [][2]string, now leaves) []rulediff.Change {
+	isNew := map[[2]string]bool{}
+	for _, leaf := range changedLeaves(nil, now) {
+		isNew[leaf] = true
 	}
-	changed = slices.DeleteFunc(changed, func(leaf [2]string) bool { return !policyWord.MatchString(leaf[0]) })
-	return rulediff.ByText(file, lines(old), lines(now))
+
+	texts := map[bool]string{}
+	for _, leaf := range changed {
+		if policyWord.MatchString(leaf[0]) {
+			texts[isNew[leaf]] += strings.TrimPrefix(leaf[0], ".") + ": " + leaf[1] + "\n"
+		}
+	}
+	return rulediff.ByText(file, texts[false], texts[true])
 }
 
 // shapesIn returns the changed rules that a plain file has anywhere.
@@ -158,7 +158,8 @@ func (c *comparison) differs(name string) bool {
 	return !bytes.Equal(c.old.text(name), c.now.text(name))
 }
 
-// hasUsed is stricter than hasRead. An agent's reader passes over files without objects, and nobody knows what SOPS has encrypted.
+// hasUsed is stricter than hasRead: an agent's reader passes over files without objects, an environment without policies
+// has no verdicts, and nobody knows what SOPS has encrypted.
 func (s *side) hasUsed(name string) bool {
 	isRead := s.hasRead(name) || (s.Visited[s.Path(name)] && !s.isBroken(name))
 	if s.plain {
@@ -166,14 +167,15 @@ func (s *side) hasUsed(name string) bool {
 	} else if !isRead && manifests.HasExtension(name) {
 		isRead = manifests.Contains(s.text(name), "kind: "+k8s.KindTest) && s.isManifest(name)
 	}
-	return isRead && !manifests.Contains(s.text(name), "ENC[")
+	return isRead && !s.idle[s.Path(name)] && !manifests.Contains(s.text(name), "ENC[")
 }
 
-// showRules adds the rules of the changed files that are not judged, or only alone.
+// showRules adds the rules of the changed files that have no verdicts, unless the user has excluded them.
 func (c *comparison) showRules() {
-	wanted := map[string]bool{}
+	wanted, named := map[string]bool{}, map[string]bool{}
 	for _, g := range c.Gaps {
 		wanted[g.File] = wanted[g.File] || g.Cause != repo.Noted
+		named[g.File] = true
 	}
 	for _, a := range c.Alone {
 		wanted[a.File] = wanted[a.File] || a.Without == nil
@@ -181,12 +183,13 @@ func (c *comparison) showRules() {
 
 	for _, name := range changedFiles(c.old, c.now) {
 		file := c.now.Shown(name)
-		if !wanted[file] || c.shown[name] {
+		isUndeployed := named[file] && !c.old.hasRead(name) && !c.now.hasRead(name) && !c.now.Excludes(name) && !c.hasMoved(name)
+		if (!wanted[file] && !isUndeployed) || c.shown[name] {
 			continue
 		}
 
 		rules := c.rulesIn(name)
-		if len(rules) == 0 && c.now.isTemplate(name) { // such as a definition that a policy includes
+		if len(rules) == 0 && wanted[file] && c.now.isTemplate(name) { // such as a definition that a policy includes
 			rules = rulediff.ByText(file, withoutComments(c.old.text(name)), withoutComments(c.now.text(name)))
 		}
 		c.Rules = append(c.Rules, rules...)

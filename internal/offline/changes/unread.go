@@ -6,7 +6,6 @@ import (
 	"path"
 	"regexp"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/weirnet/weir/internal/offline/manifests"
@@ -37,7 +36,7 @@ type Report struct {
 	Gaps     []repo.Gap
 	Alone    []Alone
 	Variants []Variant
-	Rules    []rulediff.Change // of the gaps that may alter a verdict, and of Alone
+	Rules    []rulediff.Change // of the files in Gaps and Alone
 	Unread   []string          // the other changed files that were not read, as they are shown
 }
 
@@ -64,19 +63,19 @@ func Unread(ctx context.Context, old, now Side, whole bool) (Report, error) {
 		c.changed = c.leaveToCommand()
 		leftToTools := c.checkToolInputs()
 		charts := c.judgeCharts()
-		byChart := map[string][]string{}
+		rendered := map[string]bool{}
 		for _, name := range c.changed {
 			if !c.now.hasRead(name) && (!c.old.hasRead(name) || c.now.isBroken(name)) {
 				if !leftToTools[name] && !charts.accountFor(name) {
 					c.checkUnread(name)
 				}
 			} else if chart := c.now.renderedChartOf(name); chart != "" && !leftToTools[name] && !charts.haveFindingIn(chart) {
-				byChart[chart] = append(byChart[chart], name)
+				rendered[chart] = true
 			}
 		}
 
-		for _, chart := range slices.Sorted(maps.Keys(byChart)) {
-			c.checkBranches(chart, byChart[chart])
+		for _, chart := range slices.Sorted(maps.Keys(rendered)) {
+			c.checkBranches(chart)
 		}
 		c.checkOpaque()
 		c.checkLastDeployer(old.Result, now.Result)
@@ -137,11 +136,7 @@ func (c *comparison) stop(name string, line int, what, advice string) {
 func (c *comparison) checkUnread(name string) {
 	what, isValues := c.policyChangeIn(name)
 	switch tool := repo.ToolOf(name); {
-	case what == "" && c.now.isBroken(name):
-		c.note(name, 0, "the file has changed, and belongs to a part that cannot be read")
-	case what == "":
-	case c.now.isFixture(name) || c.old.isFixture(name):
-		c.note(name, 0, what+", but it is for the tests of its chart")
+	case what == "" || c.now.isFixture(name) || c.old.isFixture(name):
 	case tool.Name != "":
 		c.stop(name, 0, what+", but "+tool.Name+" is not run", tool.Advice())
 	case c.now.isBroken(name):
@@ -163,23 +158,15 @@ func (c *comparison) isLeftOutOfItsFolder(name string) bool {
 
 // policyChangeIn says how the change of a file may change a policy; "" if there is no sign of that.
 func (c *comparison) policyChangeIn(name string) (what string, isValues bool) {
-	const changesPolicy = "the file defines policies and has changed"
 	if neverDeployed.MatchString(path.Base(name)) {
 		return "", false
 	}
 
-	oldText, newText := c.old.text(name), c.now.text(name)
-	old, oldErr := manifests.Parse(oldText)
-	now, newErr := manifests.Parse(newText)
-
-	if oldErr != nil || newErr != nil || !manifests.HasExtension(name) || c.now.isTemplate(name) {
-		was, is := policyText(oldText), policyText(newText)
-		if manifests.HasExtension(strings.TrimSuffix(name, ".gotmpl")) {
-			was, is = policyBlocks(was), policyBlocks(is)
-		}
-		if was != is {
-			return changesPolicy, false
-		}
+	old, now, ok := c.documents(name)
+	if !ok && c.old.policyLines(name) != c.now.policyLines(name) {
+		return "the file defines policies and has changed", false
+	}
+	if !ok {
 		return "", false
 	}
 

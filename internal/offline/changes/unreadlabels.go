@@ -26,7 +26,7 @@ func (c *comparison) checkUnjudgedFiles() {
 			continue
 		}
 
-		// Each of these says more than a note that the file may have already.
+		// The first two say more than a note that the file may have already.
 		switch {
 		case failed:
 			c.Gaps = slices.DeleteFunc(c.Gaps, inFile)
@@ -34,10 +34,7 @@ func (c *comparison) checkUnjudgedFiles() {
 		case editsRemote:
 			c.Gaps = slices.DeleteFunc(c.Gaps, inFile)
 			c.notJudged(name, 0, "the file applies to remote objects, and changes "+what)
-		case slices.ContainsFunc(c.Gaps, inFile):
-		case hasObjects || !c.now.mayFeedPods(name):
-			c.note(name, 0, "the file changes "+what+", but it is not deployed together with a policy")
-		default:
+		case !slices.ContainsFunc(c.Gaps, inFile) && !hasObjects && c.now.mayFeedPods(name):
 			c.notJudged(name, 0, "the file is not rendered, and changes "+what)
 		}
 	}
@@ -59,11 +56,10 @@ func (s *side) mayFeedPods(name string) bool {
 // unjudgedChangeIn returns "" for a change of a sort that cannot alter a verdict.
 func (c *comparison) unjudgedChangeIn(name string) (what string, hasObjects bool) {
 	oldText, newText := c.old.text(name), c.now.text(name)
-	old, oldErr := manifests.Parse(oldText)
-	now, newErr := manifests.Parse(newText)
+	old, now, ok := c.documents(name)
 	isRemoved := !c.now.files[name] // together with its pods
 
-	if oldErr != nil || newErr != nil || !manifests.HasExtension(name) || c.now.isTemplate(name) {
+	if !ok {
 		if isRemoved {
 			return "", false
 		}

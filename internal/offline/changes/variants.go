@@ -128,18 +128,9 @@ func (c *comparison) policyChangeByValues(name string, changed [][2]string) stri
 }
 
 // checkBranches looks for changes in a rendered chart that have run, and that only other values bring out.
-func (c *comparison) checkBranches(dir string, changed []string) {
-	var templates []string
-	for _, name := range changed {
-		old, now := policyText(c.old.text(name)), policyText(c.now.text(name))
-		isRendered := slices.ContainsFunc(c.Variants, func(v Variant) bool { return slices.Contains(v.Files, c.now.Shown(name)) })
-		if c.now.isTemplate(name) && old != now && !isRendered {
-			templates = append(templates, name)
-		}
-	}
-
+func (c *comparison) checkBranches(dir string) {
 	choices := c.now.ValuesChoices(dir)
-	if len(templates)+len(choices) == 0 {
+	if len(choices) == 0 {
 		return
 	}
 
@@ -153,12 +144,7 @@ func (c *comparison) checkBranches(dir string, changed []string) {
 		}
 		if effect, err := c.effect(dir, c.now.withValues(name)); err == nil && len(effect) > 0 {
 			c.stop(name, 0, "with these values the change of the chart changes a policy", "compare them with --values")
-			templates = nil
 		}
-	}
-
-	for _, name := range templates {
-		c.note(name, 0, "the template has changed, but its policies have not with these values; try others with --set or --values")
 	}
 }
 

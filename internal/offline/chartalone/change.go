@@ -193,32 +193,17 @@ func (c *change) decides(e edit) bool {
 	})
 }
 
-// describe says in words what an edit changes.
-func (c *change) describe(e edit) string {
-	if len(e.values) > 0 {
-		v := e.values[0]
-		if file, ok := strings.CutPrefix(v.name, ".Files."); ok {
-			return "the file " + file + " has changed"
-		}
-		return fmt.Sprintf("%s has changed (was %s, now %s)", v.name, clip(v.old), clip(v.now))
+// describe names a changed value. For other edits, the caller shows the difference of the text.
+func (e edit) describe() string {
+	if len(e.values) == 0 {
+		return "the template has changed"
 	}
 
-	text := clip(strings.TrimSpace(e.text))
-	verb := [...]string{before: "is gone", after: "is new"}[e.side]
-	switch twin := c.twins[e.piece]; {
-	case e.kind == condition && twin != nil:
-		texts := [2]string{}
-		texts[e.side] = text
-		texts[1-e.side] = clip(twin.text)
-		return fmt.Sprintf("the condition has changed (was %s, now %s)", texts[before], texts[after])
-	case e.kind == condition:
-		return "the condition " + text + " " + verb
-	case e.kind == closing:
-		return "the " + text + " has moved"
-	case e.list == nil:
-		return "the template or its values have changed"
+	v := e.values[0]
+	if file, ok := strings.CutPrefix(v.name, ".Files."); ok {
+		return "the file " + file + " has changed"
 	}
-	return "the text " + text + " " + verb
+	return fmt.Sprintf("%s has changed (was %s, now %s)", v.name, clip(v.old), clip(v.now))
 }
 
 func clip(text string) string {

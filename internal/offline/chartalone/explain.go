@@ -126,7 +126,7 @@ func (c *change) explain() Finding {
 
 	for _, e := range targets {
 		if e.kind == condition && (len(e.values) == 0 || len(x.Renderings) == 0) {
-			x.doubt(e, "")
+			x.doubt(e, ", which alters a condition")
 		}
 	}
 	for _, e := range missed {
@@ -137,7 +137,7 @@ func (c *change) explain() Finding {
 		x.doubt(e, ", and no rendering has reached it")
 	}
 	if len(x.Renderings)+len(x.Doubts) == 0 {
-		x.doubt(targets[len(targets)-1], "; that makes no difference with the values at hand, but may with others")
+		x.doubt(targets[len(targets)-1], ", and no values were found that show the effect")
 	}
 
 	if more := len(x.Doubts) - maxDoubts; more > 1 {
@@ -221,7 +221,7 @@ func (x *explanation) doubtOneSided(results [2]*result) {
 }
 
 func (x *explanation) doubt(e edit, why string) {
-	d := Doubt{File: e.in.file, Text: x.describe(e) + why}
+	d := Doubt{File: e.in.file, Text: e.describe() + why}
 	if twin := x.twins[e.piece]; e.side == after {
 		d.Line = e.line()
 	} else if twin != nil {
@@ -232,7 +232,7 @@ func (x *explanation) doubt(e edit, why string) {
 }
 
 func (x *explanation) addDoubt(d Doubt) {
-	if !slices.ContainsFunc(x.Doubts, func(known Doubt) bool { return known.Text == d.Text }) {
+	if !slices.ContainsFunc(x.Doubts, func(known Doubt) bool { return known.File == d.File && known.Text == d.Text }) {
 		x.Doubts = append(x.Doubts, d)
 	}
 }

@@ -27,7 +27,7 @@ var helmFunctions = sync.OnceValue(func() template.FuncMap {
 		"fromJson":      tableFromYAML,
 		"fromYamlArray": listFromYAML,
 		"fromJsonArray": listFromYAML,
-		"fail":          func(string) string { return "" },
+		"fail":          func(string) string { return "" }, // a forced branch may reach it with any values
 		"lookup":        func(_, _, _, _ string) map[string]any { return map[string]any{} },
 	})
 	return all

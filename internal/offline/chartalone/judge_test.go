@@ -1,8 +1,10 @@
 package chartalone
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -67,7 +69,7 @@ func judged(t *testing.T, old, now files, whyUnread string) string {
 		require.NotZero(t, len(f.Renderings)+len(f.Doubts), "a finding says something")
 		for _, r := range f.Renderings {
 			lines = append(lines, "assumed: "+strings.Join(r.Assumed, ", "))
-			lines = append(lines, r.Lines()...)
+			lines = append(lines, differencesIn(r)...)
 		}
 		for _, d := range f.Doubts {
 			lines = append(lines, fmt.Sprintf("%s:%d: %s", d.File, d.Line, d.Text))
@@ -80,6 +82,45 @@ func judged(t *testing.T, old, now files, whyUnread string) string {
 		}
 	}
 	return strings.Join(lines, "\n")
+}
+
+// differencesIn names the policies that come or go, and what the others gain or lose in their ingress, subject and labels.
+func differencesIn(r Rendering) (lines []string) {
+	metadata := func(p Policy) map[string]any {
+		fields, _ := p["metadata"].(map[string]any)
+		return fields
+	}
+	add := func(p Policy, format string, values ...any) {
+		for i, v := range values {
+			values[i], _ = json.Marshal(v) // it came from JSON
+		}
+		lines = append(lines, fmt.Sprint(p.Kind(), " ", metadata(p)["name"], " ")+fmt.Sprintf(format, values...))
+	}
+
+	for _, was := range r.Old {
+		if findPolicy(r.Now, was) == nil {
+			add(was, "is gone")
+		}
+	}
+	for _, is := range r.Now {
+		was := findPolicy(r.Old, is)
+		if was == nil {
+			add(is, "is new")
+		}
+		for _, rule := range onlyIn(was.spec()["ingress"], is.spec()["ingress"]) {
+			add(is, "removes from ingress: %s", rule)
+		}
+		for _, rule := range onlyIn(is.spec()["ingress"], was.spec()["ingress"]) {
+			add(is, "adds to ingress: %s", rule)
+		}
+		if old, now := was.spec()["podSelector"], is.spec()["podSelector"]; !reflect.DeepEqual(old, now) {
+			add(is, "changes podSelector from %s to %s", old, now)
+		}
+		if old, now := metadata(was)["labels"], metadata(is)["labels"]; !reflect.DeepEqual(old, now) {
+			add(is, "changes labels from %s to %s", old, now)
+		}
+	}
+	return lines
 }
 
 const policyFile = "templates/policy.yaml"
@@ -226,20 +267,21 @@ func TestAChangeThatReachesAPolicyIsExplained(t *testing.T) {
 }
 
 func TestEqualRenderingsClearNothing(t *testing.T) {
+	const unexplained = "the template has changed, and no values were found that show the effect"
 	branch := func(condition string) files { return withRules("{{- if " + condition + " }}\n  - {}\n{{- end }}") }
 	for name, c := range map[string]struct {
 		base, edits files
 		want        string
 	}{
-		"a condition":          {branch(".Values.a"), branch("or .Values.a .Values.b"), "policy.yaml:12: the condition has changed (was if .Values.a, now if or .Values.a .Values.b)"},
+		"a condition":          {branch(".Values.a"), branch("or .Values.a .Values.b"), "policy.yaml:12: the template has changed, which alters a condition"},
 		"a masked value":       {branch("and .Values.a .Values.b"), files{"values.yaml": values + "b: true"}, ".Values.b has changed (was false, now true)"},
 		"a key that is false":  {branch(`and .Values.a (hasKey .Values "b")`), files{"values.yaml": values + "b: false"}, ".Values.b has changed (was null, now false)"},
-		"a default":            {withRules("  - ports: [{port: {{ .Values.db.port | default 80 }} }]"), withRules("  - ports: [{port: {{ .Values.db.port | default 22 }} }]"), "default 22 }} is new"},
-		"a hook":               {nil, replaced(policyFile, "spec:", "  annotations: {helm.sh/hook: test}\nspec:"), "helm.sh/hook: test} is new"},
+		"a default":            {withRules("  - ports: [{port: {{ .Values.db.port | default 80 }} }]"), withRules("  - ports: [{port: {{ .Values.db.port | default 22 }} }]"), "policy.yaml:12: " + unexplained},
+		"a hook":               {nil, replaced(policyFile, "spec:", "  annotations: {helm.sh/hook: test}\nspec:"), unexplained},
 		"a wrong template":     {nil, withRules("{{ if }}"), "cannot be parsed"},
 		"wrong YAML":           {nil, withRules("  - ["), "fails when it is rendered alone"},
-		"a remote definition":  {nil, files{"templates/more.yaml": `{{ include "common.networkPolicy" . }}`}, `"common.networkPolicy" . }} is new`},
-		"a setting of a chart": {nil, files{"templates/r.yaml": "kind: HelmRelease\nspec:\n  values:\n    networkPolicy: false"}, "networkPolicy: false is new"},
+		"a remote definition":  {nil, files{"templates/more.yaml": `{{ include "common.networkPolicy" . }}`}, "more.yaml:1: the template has changed"},
+		"a setting of a chart": {nil, files{"templates/r.yaml": "kind: HelmRelease\nspec:\n  values:\n    networkPolicy: false"}, "r.yaml:4: " + unexplained},
 	} {
 		t.Run(name, func(t *testing.T) {
 			base := shop.with(c.base)
@@ -265,7 +307,7 @@ func TestOnlyWhatHasRunInTheDeployedRenderingIsLeftToIt(t *testing.T) {
 	require.Empty(t, judged(t, base, base.with(files{policyFile: ""}), deployed))
 	require.Empty(t, judged(t, base, base.with(files{"values.yaml": values}), deployed))
 	require.Contains(t, judged(t, base, branches(".Values.db", "80", "22"), deployed), ".Values.db is false")
-	require.Contains(t, judged(t, base, branches(".Values.policy", "80", "443"), deployed), "the condition has changed")
+	require.Contains(t, judged(t, base, branches(".Values.policy", "80", "443"), deployed), "which alters a condition")
 
 	asText := func(rules string) files {
 		return on.with(files{policyFile: "{{ define `p` }}" + policy(rules) + "{{ end }}kind: Secret\ndata: {{ include `p` . | b64enc }}"})

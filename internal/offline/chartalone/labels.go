@@ -165,7 +165,7 @@ func labelKeys(l *line, path string, kinds []string) func(string) string {
 
 	switch {
 	case !inPod || strings.Contains(path, "volumeClaimTemplates"):
-	case strings.HasSuffix(path, ".serviceAccountName"):
+	case strings.HasSuffix(path, ".serviceAccountName"): // policies select it like a label
 		return func(string) string { return serviceAccountKey }
 	case strings.HasSuffix(path, "."+hostNetworkKey), strings.Contains(whole, "metadata") && strings.Contains(whole, "labels"),
 		strings.HasSuffix(path, "emplate.metadata"):

@@ -95,72 +95,12 @@ func (p Policy) withRules(direction string, rules []any, isKubernetes bool) Poli
 	return out
 }
 
-// Lines lists the fields and rules that differ, for policies whose verdicts cannot be compared or are equal.
-func (r Rendering) Lines() (lines []string) {
-	for _, was := range r.Old {
-		if findPolicy(r.Now, was) == nil {
-			lines = append(lines, was.title()+" is gone")
-		}
-	}
-
-	for _, is := range r.Now {
-		was := findPolicy(r.Old, is)
-		if was == nil {
-			lines = append(lines, is.title()+" is new")
-		}
-
-		old, now := was.fields(), is.fields()
-		all := maps.Clone(old)
-		maps.Copy(all, now)
-		for _, key := range slices.Sorted(maps.Keys(all)) {
-			for _, text := range fieldChanges(key, old[key], now[key]) {
-				lines = append(lines, is.title()+" "+text)
-			}
-		}
-	}
-
-	if len(lines) == 0 {
-		return []string{"the order of the policies has changed"}
-	}
-	return lines
-}
-
-func (p Policy) title() string {
-	metadata, _ := p["metadata"].(map[string]any)
-	if namespace := metadata["namespace"]; namespace != nil {
-		return fmt.Sprint(p.Kind(), " ", namespace, "/", metadata["name"])
-	}
-	return fmt.Sprint(p.Kind(), " ", metadata["name"])
-}
-
 // fields returns those of the spec, together with the other parts that count.
 func (p Policy) fields() map[string]any {
 	metadata, _ := p["metadata"].(map[string]any)
 	fields := map[string]any{"specs": p["specs"], "labels": metadata["labels"]}
 	maps.Copy(fields, p.spec())
 	return fields
-}
-
-func fieldChanges(key string, old, now any) (lines []string) {
-	if reflect.DeepEqual(old, now) {
-		return nil
-	}
-	for _, entry := range onlyIn(old, now) {
-		lines = append(lines, "removes from "+key+": "+compact(entry))
-	}
-	for _, entry := range onlyIn(now, old) {
-		lines = append(lines, "adds to "+key+": "+compact(entry))
-	}
-
-	switch {
-	case len(lines) > 0:
-		return lines
-	case old == nil:
-		return []string{"sets " + key + " to " + compact(now)}
-	case now == nil:
-		return []string{"drops " + key + ", which was " + compact(old)}
-	}
-	return []string{"changes " + key + " from " + compact(old) + " to " + compact(now)}
 }
 
 func compact(v any) string {

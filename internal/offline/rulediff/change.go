@@ -13,7 +13,7 @@ const (
 	Removes  = "removes"
 	Selects  = "selects" // other pods than before
 	Reorders = "reorders"
-	Edits    = "edits" // a text
+	Edits    = "edits" // something without known peers, such as a text
 )
 
 // Isolation is the Effect by which a policy denies what no rule allows.
@@ -30,15 +30,16 @@ type Change struct {
 	Ports     []string `json:"ports,omitempty"`
 
 	FormerSubject string   `json:"formerSubject,omitempty"` // of Selects
-	Lines         []string `json:"lines,omitempty"`         // of Edits, as in a unified diff
+	Lines         []string `json:"lines,omitempty"`         // of Edits: as in a unified diff, or sentences
 	Only          string   `json:"only,omitempty"`          // the environment or values, unless the chosen ones have the change
 
-	Field string `json:"-"` // the keys above a rule that lies outside a policy, as in ".values.extraIngress"
+	Policy string `json:"-"` // equal on both sides, unlike Place
+	Field  string `json:"-"` // the keys above a rule that lies outside a policy, as in ".values.extraIngress"
 }
 
 // Clause is a rule for one peer and one port, or an isolation. Its fields are those of Change.
 type Clause struct {
-	Policy                string // equal on both sides, unlike Place
+	Policy                string
 	Place, Subject, Field string
 	Effect, Direction     string
 	Peer, Port            string
@@ -71,7 +72,7 @@ func joinPolicy(removed, added []Clause) []Change {
 	}
 
 	former, first := removed[0], added[0]
-	kept := Change{Place: first.Place, Subject: first.Subject, Field: first.Field, Verb: Reorders}
+	kept := Change{Policy: first.Policy, Place: first.Place, Subject: first.Subject, Field: first.Field, Verb: Reorders}
 	if former.Subject != first.Subject && haveOneSubject(removed) && haveOneSubject(added) {
 		kept.Verb, kept.FormerSubject = Selects, former.Subject
 	}
@@ -129,7 +130,15 @@ func joinPeers(verb string, clauses []Clause) (changes []Change) {
 		if !ok {
 			at = len(changes)
 			positions[key] = at
-			changes = append(changes, Change{Place: c.Place, Subject: c.Subject, Field: c.Field, Verb: verb, Effect: c.Effect, Direction: c.Direction})
+			changes = append(changes, Change{
+				Policy:    c.Policy,
+				Place:     c.Place,
+				Subject:   c.Subject,
+				Field:     c.Field,
+				Verb:      verb,
+				Effect:    c.Effect,
+				Direction: c.Direction,
+			})
 		}
 
 		if c.Peer != "" {

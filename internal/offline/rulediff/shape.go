@@ -101,7 +101,7 @@ func policyClauses(policy object, file string) (clauses []Clause) {
 	title := titleOf(policy)
 	for _, item := range slices.Concat(items(policy["spec"]), items(policy["specs"])) {
 		spec := fields(item)
-		common := Clause{Policy: title, Place: title + " (" + file + ")", Subject: subjectOf(spec)}
+		common := Clause{Policy: title + file, Place: title + " (" + file + ")", Subject: subjectOf(spec)}
 
 		for _, key := range []string{"ingress", "ingressDeny", "egress", "egressDeny"} {
 			c := common
@@ -148,7 +148,7 @@ func subjectOf(spec object) string {
 // looseClauses takes a rule or a peer outside a policy.
 func looseClauses(o object, at location, file string) []Clause {
 	name := strings.TrimSpace(at.owner + " " + strings.TrimPrefix(at.field, "."))
-	c := Clause{Policy: name, Place: strings.TrimSpace(name + " (" + file + ")"), Field: at.field}
+	c := Clause{Policy: name + file, Place: strings.TrimSpace(name + " (" + file + ")"), Field: at.field}
 	if isPeer(o) {
 		c.Peer = peerWords(o)
 		return []Clause{c}
