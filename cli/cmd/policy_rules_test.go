@@ -3,6 +3,7 @@ package cmd
 import (
 	"encoding/json"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 
@@ -211,4 +212,22 @@ func TestAReleaseWhoseNamespaceWasNotKnownDoesNotMove(t *testing.T) {
 	}
 	inChange(t, guardedDB.with("r.yaml", remoteRelease), in("ops"))
 	require.NotContains(t, policySays(t, "ci base head", exitNo, "is new in the namespace ops"), `""`)
+}
+
+func TestASubmoduleWithAnotherCommitIsListedAsNotRead(t *testing.T) {
+	inRepository(t, "all.yaml", webAndDB+dbPolicy(ingressFromWeb), ".gitmodules", "[submodule \"platform\"]\n\tpath = platform\n")
+	commitAll(t)
+	require.NoError(t, os.Mkdir("platform", 0o700))
+	for _, digit := range []string{"1", "2"} {
+		entry := "160000," + strings.Repeat(digit, 40) + ",platform"
+		out, err := exec.CommandContext(t.Context(), "git", "update-index", "--add", "--cacheinfo", entry).CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		commitAll(t)
+	}
+
+	policySays(t, "diff HEAD . --skip-remote", exitOK, "nothing differs")
+	for _, head := range []string{".", "HEAD"} {
+		answer := policySays(t, "diff HEAD^ "+head+" --skip-remote", exitOK, "no rule that was read has changed", "platform")
+		require.NotContains(t, answer, "nothing differs")
+	}
 }

@@ -153,6 +153,16 @@ func (c *comparison) listUnread(charts *judgedCharts) {
 	}
 }
 
+// listMovedSubmodules adds those that have another commit to Report.Unread. A revision has none of their files.
+func (c *comparison) listMovedSubmodules(ctx context.Context) {
+	old, now := c.old.Submodules(ctx), c.now.Submodules(ctx)
+	for _, name := range sortedUnion(slices.Collect(maps.Keys(old)), slices.Collect(maps.Keys(now))) {
+		if old[name] != now[name] {
+			c.Unread = append(c.Unread, c.now.Shown(name))
+		}
+	}
+}
+
 // differs takes a file that cannot be read for an empty one.
 func (c *comparison) differs(name string) bool {
 	return !bytes.Equal(c.old.text(name), c.now.text(name))

@@ -82,6 +82,7 @@ func Unread(ctx context.Context, old, now Side, whole bool) (Report, error) {
 		c.Gaps = append(c.Gaps, checkLeftOut(old, now, c.selection)...)
 		c.checkUnjudgedFiles()
 		c.listUnread(charts)
+		c.listMovedSubmodules(ctx)
 		c.showRules()
 		c.Gaps = slices.Compact(c.Gaps)
 		return c.Report

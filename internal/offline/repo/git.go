@@ -57,7 +57,7 @@ func Checkout(ctx context.Context, dir, revision, into string) (string, error) {
 	if err != nil || len(lines) < 2 {
 		return "", fmt.Errorf("%w: %w", ErrNoRevision, err)
 	}
-	blobs, err := listBlobs(ctx, dir, lines[1])
+	blobs, submodules, err := listBlobs(ctx, dir, lines[1])
 	if err != nil {
 		return "", err
 	}
@@ -79,6 +79,9 @@ func Checkout(ctx context.Context, dir, revision, into string) (string, error) {
 
 	// This file marks the top, and tells isOwn the remotes.
 	if err := (blob{path: ".git/config"}).write(root, []byte(remotesConfig(ctx, dir))); err != nil {
+		return "", err
+	}
+	if err := (blob{path: submoduleList}).write(root, submodules); err != nil {
 		return "", err
 	}
 
@@ -158,13 +161,18 @@ func writeIndex(ctx context.Context, dir string) error {
 	return nil
 }
 
-func listBlobs(ctx context.Context, dir, tree string) (out []blob, err error) {
+// listBlobs returns the files of a tree, and its submodules as "git ls-files --stage" lists them.
+func listBlobs(ctx context.Context, dir, tree string) (out []blob, submodules []byte, err error) {
 	listing, err := git(ctx, dir, "", "ls-tree", "-r", "-z", "--long", "--full-tree", tree)
 	total := 0
 	for entry := range strings.SplitSeq(string(listing), "\x00") {
 		head, path, _ := strings.Cut(entry, "\t")
 		fields := strings.Fields(head)
-		if len(fields) != 4 || fields[1] != "blob" {
+		if len(fields) != 4 {
+			continue
+		}
+		if fields[0] == submoduleMode {
+			submodules = fmt.Appendf(submodules, "%s %s 0\t%s\x00", submoduleMode, fields[2], path)
 			continue
 		}
 
@@ -174,11 +182,11 @@ func listBlobs(ctx context.Context, dir, tree string) (out []blob, err error) {
 		}
 		total += size
 		if total > maxRevisionBytes {
-			return nil, fmt.Errorf("the revision has more than %d MiB; check it out with git worktree, and give that folder", maxRevisionBytes>>20)
+			return nil, nil, fmt.Errorf("the revision has more than %d MiB; check it out with git worktree, and give that folder", maxRevisionBytes>>20)
 		}
 		out = append(out, blob{mode: fields[0], id: fields[2], path: path, size: size})
 	}
-	return out, err
+	return out, submodules, err
 }
 
 func (b blob) write(root *os.Root, content []byte) error {
