@@ -55,7 +55,7 @@ func TestASelectorWithALabelThatItsPodLacksSelectsNoPod(t *testing.T) {
 		code     int
 		says     string
 	}{
-		"the version rises":           {"app: db, version: v1", policyFor("app: db, version: v2", ingressFromWeb), exitOK, noPod},
+		"the version rises":           {"app: db, version: v1", policyFor("app: db, version: v2", ingressFromWeb), exitOK, noPod + "\n"},
 		"the rule is widened too":     {"app: db, version: v1", policyFor("app: db, version: v2", "ingress: [{}]"), exitNo, noPod},
 		"only the rule is widened":    {"app: db, version: v1", policyFor("app: db, version: v1", "ingress: [{}]"), exitNo, noPod},
 		"the change breaks it":        {"app: db", policyFor("app: db, version: v1", ingressFromWeb), exitNo, "No longer isolated"},

@@ -76,6 +76,7 @@ func ExplainMissedPods(d *simulate.Difference, old, now *Folder) {
 		}
 		if formerPod, formerLacking := old.missedPod(former[0].Subject); formerPod == pod && slices.Equal(formerLacking, lacking) {
 			u.MayOpen = false
+			u.NoEffect = true
 			d.Uncertain = slices.DeleteFunc(d.Uncertain, func(c simulate.UncertainChange) bool { return c.Policy == u.Policy })
 		}
 	}

@@ -241,13 +241,13 @@ func (s *Side) read(read func(filesource.Options) (*folder.Folder, error)) (*fol
 	return f, nil
 }
 
-// addedPaths returns the paths that are read after the side's own.
 // HasAllObjectsOf reports whether all that was not read is known to be deployed into other namespaces.
 func (s *Side) HasAllObjectsOf(namespace string) bool {
 	result := s.Repository()
 	return result != nil && len(s.addedPaths()) == 0 && !s.reader.options.Alone && result.HasAllObjectsOf(namespace)
 }
 
+// addedPaths returns the paths that are read after the side's own.
 func (s *Side) addedPaths() []string {
 	if context := s.reader.options.Context; context != "" {
 		return append(slices.Clip(s.more), context)

@@ -72,7 +72,7 @@ func (s style) sections(d simulate.Difference) []section {
 		s.quote = func(name string) string { return quote(cmp.Or(d.MadeUp[name], name)) }
 	}
 
-	var incomplete, unjudged, routes, edits []item
+	var incomplete, unjudged, idle, routes, edits []item
 	for _, e := range d.Edits {
 		edits = append(edits, item{text: fmt.Sprintf("%s: %s removed, %s added", s.quote(e.Policy), s.list(e.Removed, 0), s.list(e.Added, 0))})
 	}
@@ -80,6 +80,10 @@ func (s style) sections(d simulate.Difference) []section {
 		incomplete = []item{{text: spell.Count(d.NotAsked, "pair") + " inside the cluster without verdicts, because too many differ; ask for less with --pod or --to"}}
 	}
 	for _, u := range d.Unmatched {
+		if u.NoEffect {
+			idle = append(idle, item{text: s.quote(u.Policy) + " " + s.quote(u.Reason)})
+			continue
+		}
 		if u.Reason != "" {
 			unjudged = append(unjudged, item{text: s.quote(u.Policy) + " " + s.quote(u.Reason) + ": " + effect(u.MayOpen)})
 			continue
@@ -107,6 +111,7 @@ func (s style) sections(d simulate.Difference) []section {
 		{"Changed requests or names", edits},
 		{"Changed backends", routes},
 		{"Newly isolated", s.isolations(d, true)},
+		{"Without effect", idle},
 		{"Added or removed", append(s.named("new", d.Came), s.named("gone, not compared", d.Gone)...)},
 	}
 	for _, u := range d.Uncertain {

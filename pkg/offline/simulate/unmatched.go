@@ -20,6 +20,8 @@ type UnmatchedChange struct {
 	// File and Line are set together with Reason.
 	File string `json:"-"`
 	Line int    `json:"-"`
+	// NoEffect says that the policy selects no pod on either side, for that Reason.
+	NoEffect bool `json:"-"`
 }
 
 // clause is the smallest part of a policy: its isolation in a direction, or a rule for one
