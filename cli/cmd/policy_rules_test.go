@@ -91,6 +91,14 @@ func TestARuleThatIsFoundByItsShapeIsShownAndNotJudged(t *testing.T) {
 	}
 }
 
+func TestTheRulesOfARemovedPolicyThatWasNotReadAreShown(t *testing.T) {
+	outdated := strings.Replace(dbPolicy("ingress: ["+ruleFrom("192.0.2.0/24")+"]"), "networking.k8s.io/v1", "extensions/v1beta1", 1)
+	inChange(t, shopApp.with(".weir.yaml", "{new-only: true}").with("old.yaml", strings.Replace(outdated, "name: db", "name: old", 1)), nil)
+	require.NoError(t, os.Remove("head/old.yaml"))
+
+	requireLeadsWith(t, commentOf(t, "", exitNo), "for pods with app=db (not judged):", "removes allow of ingress from 192.0.2.0/24 on 8080\n")
+}
+
 func TestARemoteReleaseMayLeaveOrMoveWithItsRules(t *testing.T) {
 	release := releaseWith("extraIngress: [" + ruleFrom("192.0.2.0/24") + "]")
 	in := func(namespace string) string {
@@ -165,6 +173,21 @@ func TestATemplateThatDoesNotRenderShowsItsChangedLines(t *testing.T) {
 			require.NotContains(t, comment, "assumed")
 		})
 	}
+}
+
+func TestTheLinesOfAPolicyComeBeforeThoseOfAHelper(t *testing.T) {
+	const helpers = "chart/templates/_helpers.tpl"
+	including := func(missing string) string {
+		return `{{ define "enabled" }}` + strings.Repeat("\n"+`{{ include "`+missing+`" . }}`, 5) + "\n{{ end }}"
+	}
+	onPort := func(port string) string { return dbPolicy("ingress:\n  - ports: [{port: " + port + "}]") }
+	base := shopChart.with(helpers, including("old")).with(policyTemplate, onPort("80")).
+		with("chart/templates/other.yaml", `{{- if include "enabled" . }}`+"\n"+strings.Replace(onPort("80"), "name: db", "name: other", 1)+"{{- end }}")
+	inChange(t, base, tree{helpers: including("new"), policyTemplate: onPort("22")})
+
+	comment := commentOf(t, "--new-only --partial-charts", exitNo)
+	requireLeadsWith(t, comment, "+   - ports: [{port: 22}]\n")
+	require.Contains(t, comment, `+ {{ include "new" . }}`)
 }
 
 func TestAGateThatCannotRunStillShowsTheChangedRules(t *testing.T) {

@@ -22,12 +22,25 @@ func WrittenRules(ctx context.Context, old, now Side) (rules []rulediff.Change, 
 	}
 
 	c := &comparison{old: sides[0], now: sides[1], changed: changedFiles(sides[0], sides[1])}
-	for _, name := range c.changed {
+	for _, name := range c.policiesFirst(c.changed) {
 		if !c.onlyDescribes(name) && !c.now.Excludes(name) && !c.hasMoved(name) {
 			rules = append(rules, c.rulesIn(name)...)
 		}
 	}
 	return rules, nil
+}
+
+// policiesFirst moves the files with a policy to the front. By name, a chart's _helpers.tpl would push them out of sight.
+func (c *comparison) policiesFirst(names []string) []string {
+	var first, rest []string
+	for _, name := range names {
+		if manifests.PolicyKindLine.Match(c.old.text(name)) || manifests.PolicyKindLine.Match(c.now.text(name)) {
+			first = append(first, name)
+		} else {
+			rest = append(rest, name)
+		}
+	}
+	return append(first, rest...)
 }
 
 // onlyDescribes reports whether a file is a schema, documentation or a test on either side.
@@ -191,15 +204,16 @@ func (c *comparison) showRules() {
 		wanted[a.File] = wanted[a.File] || a.Without == nil
 	}
 
-	for _, name := range changedFiles(c.old, c.now) {
+	for _, name := range c.policiesFirst(changedFiles(c.old, c.now)) {
 		file := c.now.Shown(name)
+		isWanted := wanted[file] || wanted[c.old.Shown(name)] // a removed object is named at its old place
 		isUndeployed := named[file] && !c.old.hasRead(name) && !c.now.hasRead(name) && !c.now.Excludes(name) && !c.hasMoved(name)
-		if (!wanted[file] && !isUndeployed) || c.shown[name] {
+		if (!isWanted && !isUndeployed) || c.shown[name] {
 			continue
 		}
 
 		rules := c.rulesIn(name)
-		if len(rules) == 0 && wanted[file] && c.now.isTemplate(name) { // such as a definition that a policy includes
+		if len(rules) == 0 && isWanted && c.now.isTemplate(name) { // such as a definition that a policy includes
 			rules = rulediff.ByText(file, withoutComments(c.old.text(name)), withoutComments(c.now.text(name)))
 		}
 		c.Rules = append(c.Rules, rules...)
