@@ -19,11 +19,12 @@ import (
 )
 
 // describeNode leaves out kube-proxy's own chains. They keep former backends for a while, and each sync may reorder them.
+// nft also warns of each of their targets.
 const describeNode = `cd "$(dirname "$(readlink run)")"
 	find etc/cni opt/cni -type f -exec sha256sum {} + -o -print | sort
 	find run var/lib sys/fs/bpf -maxdepth 1 -name "*weir*"
 	ip -o link; ip -br address; ip route show table all | sort; ip -4 rule; ip -6 rule; tc qdisc
-	nft --stateless list ruleset | sed "/^table .* kube-proxy/,/^}/d; /^\tchain KUBE-/,/^\t}/d; /^$/d"
+	nft --stateless list ruleset 2>/dev/null | sed "/^table .* kube-proxy/,/^}/d; /^\tchain KUBE-/,/^\t}/d; /^$/d"
 	sysctl -a -r "^net\.(ipv[46]\.conf|bridge|ipv4\.ip_)"`
 
 // stateOfNodes lists the files, links, routes, rules, settings and programs that an uninstall must leave as they were.
