@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"testing"
 
 	"github.com/vishvananda/netlink"
@@ -32,6 +33,39 @@ func sendPartial(t *testing.T, frame []byte, start, offset int) error {
 	return unix.Sendto(fd, append(h, frame...), 0, &unix.SockaddrLinklayer{Ifindex: l.Attrs().Index})
 }
 
+// tapChecksums returns a function that lists the frames that a pod has received since its last call.
+// Each is the byte to which its checksum will go, or 0 if that is complete.
+func tapChecksums(t *testing.T, pod *testutils.Netns) func() []int {
+	t.Helper()
+	var tap int
+	var err error
+	everything := binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, unix.ETH_P_ALL))
+	pod.Do(t, func() {
+		tap, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, int(everything))
+	})
+	check(t, err)
+	t.Cleanup(func() { check(t, unix.Close(tap)) })
+	check(t, unix.SetsockoptInt(tap, unix.SOL_PACKET, unix.PACKET_VNET_HDR, 1))
+	check(t, unix.SetsockoptInt(tap, unix.SOL_PACKET, unix.PACKET_IGNORE_OUTGOING, 1))
+
+	return func() (places []int) {
+		for seen := make([]byte, 2000); ; {
+			_, err := unix.Read(tap, seen)
+			if errors.Is(err, unix.EAGAIN) {
+				return places
+			}
+			check(t, err)
+
+			place := 0
+			if seen[0]&unix.VIRTIO_NET_HDR_F_NEEDS_CSUM != 0 {
+				start, offset := binary.NativeEndian.Uint16(seen[6:]), binary.NativeEndian.Uint16(seen[8:])
+				place = int(start + offset)
+			}
+			places = append(places, place)
+		}
+	}
+}
+
 func TestN07NoChecksumIsWrittenOverWhatIsJudged(t *testing.T) {
 	testutils.Kernel(t, testutils.Tool("clang-19"))
 	n, pods, a, b := livePair(t)
@@ -47,6 +81,15 @@ func TestN07NoChecksumIsWrittenOverWhatIsJudged(t *testing.T) {
 			}
 			return out
 		}
+
+		// Some kernels complete or move a checksum at an odd place of the transport header before the program looks at it.
+		// Nothing is left to drop there, and what counts is that no such checksum reaches the receiver.
+		received := tapChecksums(t, pods[b])
+		dropsBefore := n.counted(drop.PartialChecksum, egress)
+		pods[a].Do(t, func() { check(t, sendPartial(t, ping.frame(t), l4, 4)) })
+		probed := received()
+		kernelSettles := len(probed) > 0 && !slices.Contains(probed, l4+4) && n.counted(drop.PartialChecksum, egress) == dropsBefore
+
 		for _, c := range []struct {
 			name  string
 			p     packet
@@ -85,7 +128,11 @@ func TestN07NoChecksumIsWrittenOverWhatIsJudged(t *testing.T) {
 					if err != nil {
 						t.Fatalf("%s, the sum from byte %d to %d: %v", c.name, start, at, err)
 					}
-					if got := n.counted(drop.PartialChecksum, egress) - before; (got == 1) != c.drops {
+					if slices.Contains(received(), at) && c.drops {
+						t.Errorf("%s, the sum from byte %d to bytes %d and %d has reached the receiver", c.name, start, at, at+1)
+					}
+					got := n.counted(drop.PartialChecksum, egress) - before
+					if (got == 1) != c.drops && (got > 0 || !kernelSettles) {
 						t.Errorf("%s, the sum from byte %d to bytes %d and %d: %d dropped for it", c.name, start, at, at+1, got)
 					}
 				}
