@@ -160,8 +160,10 @@ func TestN07NoPortIsWrittenOnTheWayOut(t *testing.T) {
 			if n := len(uplink.all(t, leaves(c.proto, dst, denied))); n != 0 {
 				t.Errorf("%s to %s: %d packets left for port %d, which is denied", c.proto, dst, n, denied)
 			}
-			if n := drops(t, b)[drop.PartialChecksum][1] - before[1]; n != 1 {
-				t.Errorf("%s to %s: %d packets dropped for their partial checksum, want 1", c.proto, dst, n)
+			// Some kernels move the checksum to its own field first. The packet then leaves as it was judged.
+			asJudged := len(uplink.all(t, func(s seen) bool { return leaves(c.proto, dst, c.allowed)(s) && s.sport == port }))
+			if n := int(drops(t, b)[drop.PartialChecksum][1] - before[1]); n+asJudged != 1 {
+				t.Errorf("%s to %s: %d packets dropped for their partial checksum and %d left as judged, want 1 in all", c.proto, dst, n, asJudged)
 			}
 		}
 	}
