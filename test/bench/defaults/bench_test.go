@@ -18,6 +18,7 @@ import (
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
+	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
 const chainedValues = "chained.enabled=true,chained.mode=enforce"
@@ -105,7 +106,7 @@ type row struct {
 func BenchmarkClusterIP(b *testing.B) {
 	c := startCluster(b)
 	iptables := c.newNode("iptables").withPTP().withKubeProxy().serveClusterIP()
-	nftables := c.newNode("nftables").withPTP().withKubeProxyIn("nftables").serveClusterIP()
+	nftables := c.newNode("nftables").withPTP().withKubeProxyIn(apiserver.NFTables).serveClusterIP()
 	plugin := c.newNode("plugin").withKubeProxy().withAgent("").serveClusterIP()
 	chained := c.newNode("chained").withPTP().withKubeProxy().withAgent(chainedValues).serveClusterIP()
 	audit := c.newNode("audit").withPTP().withKubeProxy().withAgent("chained.enabled=true").serveClusterIP()
