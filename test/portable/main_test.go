@@ -14,6 +14,7 @@ func TestACallThatOnlyLinuxHasIsFoundInAnImportAndInATest(t *testing.T) {
 		"top_test.go":     "package top\nimport \"top/library\"\nfunc call() { library.Mount() }",
 	} {
 		t.Run(file, func(t *testing.T) {
+			t.Setenv("GOWORK", "off") // a workspace of the machine does not list the module below
 			t.Chdir(t.TempDir())
 			require.NoError(t, os.CopyFS(".", fstest.MapFS{
 				"go.mod":                 {Data: []byte("module top")},
