@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/weirnet/weir/cli/internal/layout"
 	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/spell"
 	"github.com/weirnet/weir/pkg/version"
@@ -32,11 +33,12 @@ const defaultSocket = "/var/run/weir/weir.sock"
 
 // app is what every command shares.
 type app struct {
-	out    io.Writer
-	errOut io.Writer
-	width  int // of the terminal behind out; 0: there is none
-	socket string
-	format string // table, json, or one of the command's moreFormats
+	out      io.Writer
+	errOut   io.Writer
+	width    int // of the terminal behind out; 0: there is none
+	errWidth int // likewise for errOut
+	socket   string
+	format   string // table, json, or one of the command's moreFormats
 
 	args   []string     // the command line
 	remote *remoteAgent // stands in for the socket, with --live
@@ -63,7 +65,7 @@ func Execute(args []string, out, errOut io.Writer) int {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	defer keepPipes()()
-	a := &app{out: out, errOut: errOut, width: terminalWidth(out), args: args}
+	a := &app{out: out, errOut: errOut, width: terminalWidth(out), errWidth: terminalWidth(errOut), args: args}
 	root := a.root()
 	root.SetArgs(args)
 	root.SetOut(out)
@@ -80,7 +82,7 @@ func Execute(args []string, out, errOut io.Writer) int {
 	case errors.As(err, &exit):
 		return int(exit)
 	}
-	fmt.Fprintf(errOut, "weir: %s\n", withClusterHint(command, err))
+	fmt.Fprintln(errOut, layout.Wrap("weir: "+withClusterHint(command, err).Error(), a.errWidth))
 	return exitFailed
 }
 
