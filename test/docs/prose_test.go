@@ -62,9 +62,27 @@ func TestEachLimitHasOneHome(t *testing.T) {
 	}
 }
 
+// words counts the words of a page. It leaves out the blocks of plain text, which show what a program prints.
+func (p page) words() int {
+	count := len(strings.Fields(p.text))
+	for _, b := range p.blocks {
+		if b.language == "text" {
+			count -= len(strings.Fields("```text " + b.use + "\n" + b.text + "```"))
+		}
+	}
+	return count
+}
+
+func TestBlocksOfOutputDoNotCountAsWords(t *testing.T) {
+	const prose = "Run this:\n```sh\nweir status\n```\n"
+	const output = "```text output\nall is well\n```\n```text test=TestStatus\nstill well\n```\n"
+
+	assert.Equal(t, 6, newPage(t, "page.md", prose+output).words())
+}
+
 // With -v, it prints the words of each part.
 func TestTheManualStaysShort(t *testing.T) {
-	const mostWords = 118_000
+	const mostWords = 117_306
 
 	nav := found(`(?s)\nnav:\n(.*)`, readPage(t, "mkdocs.yml").text)
 	require.Len(t, nav, 1)
@@ -79,7 +97,7 @@ func TestTheManualStaysShort(t *testing.T) {
 
 			words := 0
 			for _, name := range found(`(\S+\.md)\n`, string(list)) {
-				words += len(strings.Fields(readPage(t, "docs/"+name).text))
+				words += readPage(t, "docs/"+name).words()
 			}
 			t.Logf("%6d words: %s", words, title)
 			assert.Positive(t, words, title)
