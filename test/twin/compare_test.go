@@ -115,7 +115,18 @@ func withChance(s *scenario, m mode, at subject, linux []string) []string {
 	if byKubeProxy && s.client.isNode() && s.family == 1 && s.transport != tcp && s.size > safeDatagram && slices.Contains(s.backends, narrow) {
 		return slices.Concat(linux, []string{hangs})
 	}
+	if byKubeProxy && s.mayStallAtOwnPort(way) {
+		return slices.Concat(linux, []string{hangs}, map[bool][]string{true: {syscall.EADDRNOTAVAIL.Error()}}[s.bound])
+	}
 	return linux
+}
+
+// mayStallAtOwnPort reports whether a node sends full segments by its own node port, with the VPN pod among the backends.
+// On plain Linux, the first connection that draws that pod hangs, and keeps its port if that is bound. Later ones work.
+// The replays cannot show this for each flow, because they run in one round and share the MTU that the first has learned.
+func (s *scenario) mayStallAtOwnPort(by way) bool {
+	isOwnPort := s.client == nodes[0] && by == nodePort1 || s.client == nodes[1] && by == nodePort2
+	return isOwnPort && s.transport == tcp && s.size > safeDatagram && slices.Contains(s.backends, vpn)
 }
 
 func (d difference) replacesNodeAddress(by ...string) bool {
@@ -223,4 +234,17 @@ func TestALargeDatagramOfANodeMayBeLostButNotFailOtherwise(t *testing.T) {
 
 	s.size = safeDatagram
 	require.Len(t, compare(hangs), 1)
+}
+
+func TestOnlyANodesOwnPortMayStallOnTheWayToTheVPN(t *testing.T) {
+	s := &scenario{client: nodes[1], backends: []host{pods[0], vpn}, ways: []way{nodePort2, nodePort1, clusterIP}, transport: tcp, size: 20_000}
+	compare := func(m mode, way int) []difference {
+		at := subject{what: newFlows, way: way}
+		return differences(s, m, observations{at: {works}}, observations{at: {hangs}})
+	}
+
+	require.Empty(t, compare(mode{kubeProxy: iptables}, 0))
+	require.Len(t, compare(mode{kubeProxy: iptables}, 1), 1)
+	require.Len(t, compare(mode{kubeProxy: iptables}, 2), 1)
+	require.Len(t, compare(mode{}, 0), 1, "without kube-proxy, Weir chooses the backend")
 }
