@@ -1,13 +1,19 @@
 package cmd
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/weirnet/weir/cli/internal/layout"
 )
+
+// helpWidth is the most columns that a help takes, also in a pipe.
+const helpWidth = 100
 
 // Headings of the flags that several commands share.
 const (
@@ -48,29 +54,87 @@ func addCommands(parent *cobra.Command, heading string, commands ...*cobra.Comma
 	parent.AddCommand(commands...)
 }
 
-// printUsage prints the part of the help below the description. test/compat parses it.
-func printUsage(c *cobra.Command) error {
+// printHelp prints the summary of a command, then its usage, examples, details and flags. test/compat parses it.
+func (a *app) printHelp(c *cobra.Command, _ []string) {
+	width := min(cmp.Or(a.width, helpWidth), helpWidth)
+	summary := layout.Fill(strings.ToUpper(c.Short[:1])+c.Short[1:]+".\n", width)
+	if c.IsAdditionalHelpTopicCommand() {
+		c.Print(summary + "\n" + wrapDetails(c.Long, width))
+		return
+	}
+
 	usage := "Usage:\n  " + c.UseLine() + "\n"
 	if c.HasAvailableSubCommands() {
 		usage += "  " + c.CommandPath() + " [command]\n"
 	}
 
-	sections := []string{usage}
+	sections := []string{summary, layout.Wrap(usage, width)}
 	if c.HasExample() {
-		sections = append(sections, "Examples:\n"+c.Example+"\n")
+		sections = append(sections, "Examples:\n"+wrapExamples(c.Example, width))
 	}
-	sections = append(sections, commandSections(c)...)
-	sections = append(sections, flagSections(c)...)
+	if c.Long != "" {
+		sections = append(sections, wrapDetails(c.Long, width))
+	}
+	sections = append(sections, commandSections(c, width)...)
+	sections = append(sections, flagSections(c, width)...)
 	if c.HasAvailableSubCommands() {
-		sections = append(sections, fmt.Sprintf("Run \"%s [command] --help\" for the help of a command.\n", c.CommandPath()))
+		sections = append(sections, layout.Fill(fmt.Sprintf("Run \"%s [command] --help\" for the help of a command.\n", c.CommandPath()), width))
 	}
 
-	_, err := fmt.Fprint(c.OutOrStderr(), strings.Join(sections, "\n"))
-	return err
+	c.Print(strings.Join(sections, "\n"))
+}
+
+// wrapExamples breaks long examples so that they still run when they are copied. A comment that does not fit behind
+// its command moves above it.
+func wrapExamples(examples string, width int) string {
+	var text strings.Builder
+	for line := range strings.SplitSeq(strings.TrimRight(examples, "\n"), "\n") {
+		if command, comment, found := strings.Cut(line, " # "); found && len(line) > width {
+			text.WriteString(beside("  # ", "  # ", comment, width))
+			line = strings.TrimRight(command, " ")
+		}
+		text.WriteString(layout.WrapCommand(line, width) + "\n")
+	}
+	return text.String()
+}
+
+// wrapDetails wraps paragraphs, and lists whose items begin with "- ". A paragraph with an indented line is a sample,
+// and keeps its layout.
+func wrapDetails(details string, width int) string {
+	var paragraphs []string
+	for paragraph := range strings.SplitSeq(strings.Trim(details, "\n"), "\n\n") {
+		lines := strings.Split(paragraph, "\n")
+		isSample := strings.Contains("\n"+paragraph, "\n  ")
+		for i, line := range lines {
+			switch {
+			case isSample:
+			case strings.HasPrefix(line, "- "):
+				lines[i] = layout.Wrap(line, width)
+			default:
+				lines[i] = layout.Fill(line, width)
+			}
+		}
+		paragraphs = append(paragraphs, strings.Join(lines, "\n")+"\n")
+	}
+	return strings.Join(paragraphs, "\n")
+}
+
+// helpEntry puts the text of a command or flag beside its padded name, or below it if that leaves too little room.
+func helpEntry(name, text string, width int) string {
+	const leastRoom, indentBelow = 30, "          "
+	if width-len(name) < leastRoom {
+		return strings.TrimRight(name, " ") + "\n" + beside(indentBelow, indentBelow, text, width)
+	}
+	return beside(name, strings.Repeat(" ", len(name)), text, width)
+}
+
+// beside wraps a text whose first line begins with first, and whose other lines begin with others.
+func beside(first, others, text string, width int) string {
+	return first + strings.ReplaceAll(layout.Fill(text, width-len(first)), "\n", "\n"+others) + "\n"
 }
 
 // commandSections lists the subcommands by group, and last those without one.
-func commandSections(c *cobra.Command) (sections []string) {
+func commandSections(c *cobra.Command, width int) (sections []string) {
 	rest := &cobra.Group{Title: "Commands"}
 	if len(c.Groups()) > 0 {
 		rest.Title = "Other commands"
@@ -79,8 +143,8 @@ func commandSections(c *cobra.Command) (sections []string) {
 	for _, group := range append(slices.Clone(c.Groups()), rest) {
 		var lines strings.Builder
 		for _, sub := range c.Commands() {
-			if sub.GroupID == group.ID && !sub.Hidden {
-				fmt.Fprintf(&lines, "  %-*s  %s\n", sub.NamePadding(), sub.Name(), sub.Short)
+			if sub.GroupID == group.ID && !sub.Hidden && !sub.IsAdditionalHelpTopicCommand() {
+				lines.WriteString(helpEntry(fmt.Sprintf("  %-*s  ", sub.NamePadding(), sub.Name()), sub.Short, width))
 			}
 		}
 		if lines.Len() > 0 {
@@ -91,7 +155,7 @@ func commandSections(c *cobra.Command) (sections []string) {
 }
 
 // flagSections lists the command's own flags, then the other subjects by name, and last the flags that many commands have.
-func flagSections(c *cobra.Command) (sections []string) {
+func flagSections(c *cobra.Command, width int) (sections []string) {
 	groups := map[string]*pflag.FlagSet{}
 	var subjects []string
 	add := func(f *pflag.Flag, heading string) {
@@ -115,15 +179,21 @@ func flagSections(c *cobra.Command) (sections []string) {
 	slices.SortStableFunc(subjects, func(x, y string) int { return rank[x] - rank[y] })
 
 	for _, heading := range subjects {
-		sections = append(sections, heading+":\n"+groups[heading].FlagUsages())
+		section := heading + ":\n"
+		for line := range strings.Lines(groups[heading].FlagUsages()) {
+			name, text, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "\t")
+			section += helpEntry(name, text, width)
+		}
+		sections = append(sections, section)
 	}
 	return sections
 }
 
 // forHelp returns a flag as the help shows it. Only a switch that is on by default keeps pflag's [=true|false], because
-// the others need no value.
+// the others need no value. A tab marks where the text begins, because pflag's own wrapping gives up at a long word.
 func forHelp(f *pflag.Flag) *pflag.Flag {
 	shown := *f
+	shown.Usage = "\t" + strings.ReplaceAll(f.Usage, "\n", " ")
 	if f.Value.Type() == "bool" && f.DefValue == "false" {
 		shown.Value = plainSwitch{f.Value}
 	}

@@ -22,7 +22,7 @@ func workingCommands(c *cobra.Command) (found []*cobra.Command) {
 		found = append(found, c)
 	}
 	for _, sub := range c.Commands() {
-		if !sub.Hidden {
+		if sub.IsAvailableCommand() {
 			found = append(found, workingCommands(sub)...)
 		}
 	}

@@ -21,10 +21,32 @@ import (
 	"github.com/weirnet/weir/pkg/spell"
 )
 
-const repoHelp = "Kustomizations and local Helm charts are rendered, and objects of Flux and Argo CD are followed to local paths. Nothing is\n" +
-	"fetched. A file .weir.yaml in the folder sets flags. See https://weirnet.github.io/weir/repositories/#overlays-and-clusters"
+// repoHelp ends the details of the commands that have the flags of input.
+const repoHelp = `"weir help input" says how files, charts and clusters are read.`
 
-const revisionHelp = "Either side may be a git revision: REV:PATH, with PATH from the current folder, or REV alone for the path of the other side."
+const revisionHelp = "Either side may be a git revision. Write REV:PATH, with PATH from the current directory, " +
+	"or REV alone for the path of the other side."
+
+// inputTopic is "weir help input".
+func inputTopic() *cobra.Command {
+	paragraphs := []string{
+		"The commands that work without an agent read Kubernetes objects from a directory with its subdirectories, from a file, " +
+			"or from the standard input (-).",
+		"Kustomizations and local Helm charts are rendered. Objects of Flux and Argo CD are followed to local paths. Nothing is fetched. " +
+			"A file .weir.yaml in the directory sets flags. See https://weirnet.github.io/weir/repositories/#overlays-and-clusters",
+		"Each workload, such as a Deployment or a Job, counts as one pod with the workload's name. " +
+			"A pod with hostNetwork counts as its node (spec.nodeName, or --node), so no policy selects it. " +
+			"The file lab/outside.yaml in the directory may name outside hosts.",
+		"A pod without an address gets one from --pod-cidr, from its Node, or else from 10.77.0.0/16 and fd00:77::/64. " +
+			`The first address of each range belongs to the local node, which is called "node".`,
+		"With --live, a command reads the cluster of the kubeconfig, which need not run Weir. A directory counts as applied to that cluster.",
+		"For these commands, --context NAME=DIR adds the objects that only one of your clusters has. " +
+			"It is not kubectl's --context, which is called --kube-context here.",
+		"With --peer, a command also reads other clusters of a mesh. Write their pods as NAME@CLUSTER. " +
+			"See https://weirnet.github.io/weir/mesh-policies/#offline-commands",
+	}
+	return &cobra.Command{Use: "input", Short: "how commands read files, charts and clusters", Long: strings.Join(paragraphs, "\n\n")}
+}
 
 // input holds the flags that say how the commands without an agent read objects. cli/internal/workspace does the reading.
 type input struct {

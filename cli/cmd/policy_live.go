@@ -15,7 +15,6 @@ import (
 func (in *input) liveFlags(c *cobra.Command) *cobra.Command {
 	in.live = &liveCluster{}
 	in.live.flags(c)
-	c.Long += "\n\nWith --live the command reads the cluster of the kubeconfig, which need not run Weir. A folder counts as applied to it."
 	return c
 }
 

@@ -39,10 +39,7 @@ func (o *offline) flags(c *cobra.Command) *cobra.Command {
 	return o.input.flags(c)
 }
 
-const offlineHelp = "The command needs no agent and no root. It reads a folder with its subfolders, a file, or - for the standard input.\n" +
-	"Each workload (Deployment, Job ...) counts as one pod with its name. Pods without an address get one from --pod-cidr, their Node, or\n" +
-	"10.77.0.0/16 and fd00:77::/64; the first address of each belongs to the local node, which is called \"node\". A pod with hostNetwork\n" +
-	"counts as its node (spec.nodeName, or --node), so no policy selects it. FOLDER/lab/outside.yaml may name outside hosts.\n" + repoHelp
+const offlineHelp = "The command needs no agent and no root. " + repoHelp
 
 // worldOptions returns the options of input, together with those that make a world of the objects.
 func (o *offline) worldOptions() (workspace.Options, error) {

@@ -12,13 +12,9 @@ import (
 	"github.com/weirnet/weir/pkg/filesource"
 )
 
-const peerHelp = "With --peer the command also reads other clusters of a mesh, whose ends are written NAME@CLUSTER;\n" +
-	"see https://weirnet.github.io/weir/mesh-policies/#offline-commands"
-
 // peerFlags lets a command that has the flags of input read the other clusters of a mesh.
 func (in *input) peerFlags(c *cobra.Command) *cobra.Command {
 	in.parsed.Peers = map[string]string{}
-	c.Long += "\n\n" + peerHelp
 
 	defer groupFlags(c.Flags(), inputFlagGroup)()
 	c.Flags().Var(peerPaths(in.parsed.Peers), "peer", "another cluster of the mesh, given as `NAME=PATH`; may be repeated")

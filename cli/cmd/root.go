@@ -121,14 +121,14 @@ func (a *app) root() *cobra.Command {
 		}
 		return usageError{fmt.Sprintf("%s; see %s --help", err, c.CommandPath())}
 	})
-	root.SetUsageFunc(printUsage)
+	root.SetHelpFunc(a.printHelp)
 	addCommands(root, "Test policies", a.withContexts(a.policy()))
 	addCommands(root, "Observe a cluster", a.status(), a.observe(), a.why(), a.flows(), a.ui(), a.checkCluster(), a.encryption(), a.sysdump())
 	addCommands(root, "Connect clusters", a.mesh())
 	addCommands(root, "Inspect a node", a.endpoint(), a.identity(), a.ip(), a.service(), a.fqdn(), a.node(), a.egress(), a.source(),
 		a.monitor(), a.bpf(), a.config(), a.log())
 	addCommands(root, "Run a lab", a.lab())
-	root.AddCommand(a.version(), a.dialStdio(), a.serveClusterUI())
+	root.AddCommand(a.version(), a.dialStdio(), a.serveClusterUI(), inputTopic())
 	a.addNodeFlags(root)
 	addContextAlias(root)
 	if asPlugin() {

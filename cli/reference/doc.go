@@ -2,7 +2,7 @@
 //
 // # What
 //
-// It makes one page from the help of all commands: usage, text, flags, examples.
+// It makes one page from the help of all commands: summary, usage, examples, details, flags.
 //
 // # Neighbours
 //

@@ -51,12 +51,34 @@ func Page() ([]byte, error) {
 // write adds a command and those below it. Flags and long paragraphs that commands share
 // are printed once; said holds the command under which each was printed.
 func write(b *bytes.Buffer, c *cobra.Command, said map[string]*cobra.Command) {
-	fmt.Fprintf(b, "\n## %s\n\n", c.CommandPath())
-	children := slices.DeleteFunc(slices.Clone(c.Commands()), func(c *cobra.Command) bool { return !c.IsAvailableCommand() })
+	fmt.Fprintf(b, "\n## %s\n\n%s", title(c), prose(strings.ToUpper(c.Short[:1])+c.Short[1:]+"."))
+	children := slices.DeleteFunc(slices.Clone(c.Commands()), func(c *cobra.Command) bool { return c.Hidden })
 	if len(children) == 0 && c.Use != c.Name() {
-		fmt.Fprintf(b, "`%s %s`\n\n", c.Parent().CommandPath(), c.Use)
+		fmt.Fprintf(b, "\n`%s %s`\n", c.Parent().CommandPath(), c.Use)
 	}
-	paragraphs := strings.Split(strings.ToUpper(c.Short[:1])+c.Short[1:]+".\n\n"+c.Long, "\n\n")
+	writeExamples(b, c.Example)
+	writeDetails(b, c, said)
+
+	if len(children) > 0 {
+		b.WriteString("\n")
+	}
+	for _, child := range children {
+		fmt.Fprintf(b, "- [%s](%s): %s\n", strings.TrimPrefix(title(child), title(c)+" "), anchor(child), child.Short)
+	}
+	writeFlags(b, c, said)
+
+	for _, child := range children {
+		write(b, child, said)
+	}
+}
+
+// writeDetails adds the long text of a command, with links in place of the long paragraphs that were printed before.
+func writeDetails(b *bytes.Buffer, c *cobra.Command, said map[string]*cobra.Command) {
+	if c.Long == "" {
+		return
+	}
+
+	paragraphs := strings.Split(strings.Trim(c.Long, "\n"), "\n\n")
 	for i, p := range paragraphs {
 		if first := said[p]; first != nil {
 			paragraphs[i] = fmt.Sprintf("The general notes of [%s](%s) apply here too.", first.CommandPath(), anchor(first))
@@ -64,18 +86,9 @@ func write(b *bytes.Buffer, c *cobra.Command, said map[string]*cobra.Command) {
 			said[p] = c
 		}
 	}
-	b.WriteString(prose(strings.Join(slices.Compact(paragraphs), "\n\n")))
-	if len(children) > 0 {
-		b.WriteString("\n")
-	}
-	for _, child := range children {
-		fmt.Fprintf(b, "- [%s](%s): %s\n", child.Name(), anchor(child), child.Short)
-	}
-	writeFlags(b, c, said)
-	writeExamples(b, c.Example)
-	for _, child := range children {
-		write(b, child, said)
-	}
+
+	details := prose(strings.Join(slices.Compact(paragraphs), "\n\n"))
+	b.WriteString("\n" + strings.ReplaceAll(details, `"weir help input"`, "[weir help input](#weir-help-input)"))
 }
 
 // writeExamples adds a block for the examples that test/docs runs in a lab, and one for those that can only be parsed there.
@@ -100,7 +113,15 @@ func writeExamples(b *bytes.Buffer, examples string) {
 // longParagraph is the length, in bytes, above which a link is better than a repetition.
 const longParagraph = 250
 
-func anchor(c *cobra.Command) string { return "#" + strings.ReplaceAll(c.CommandPath(), " ", "-") }
+// title is what a user types to run a command, or to read a topic of the help.
+func title(c *cobra.Command) string {
+	if c.IsAdditionalHelpTopicCommand() {
+		return "weir help " + c.Name()
+	}
+	return c.CommandPath()
+}
+
+func anchor(c *cobra.Command) string { return "#" + strings.ReplaceAll(title(c), " ", "-") }
 
 // prose turns a help text into Markdown. A paragraph with an indented line keeps its layout.
 func prose(help string) string {
