@@ -24,13 +24,18 @@ var (
 	flagDefault = regexp.MustCompile(`\(default [^()]*\)$`)
 )
 
+// help returns the help of a command. Older releases call a flag's value FOLDER where newer ones say DIR; no user types either.
 func (v version) help(t *testing.T, command ...string) string {
-	return shell(t, v.bin, `./"$0" "$@" --help`, command...)
+	return strings.ReplaceAll(shell(t, v.bin, `./"$0" "$@" --help`, command...), "FOLDER", "DIR")
 }
 
 // listedCommands returns the matches of commandEntry in the sections below the usage.
 func listedCommands(help string) (entries [][]string) {
 	_, usage, _ := strings.Cut("\n"+help, "\nUsage:\n")
+	if forms, _, _ := strings.Cut(usage, "\n\n"); !strings.HasSuffix(forms, " [command]") {
+		return nil // what looks like a list belongs to the details
+	}
+
 	for _, section := range helpSection.FindAllStringSubmatch(usage, -1) {
 		if section[1] != "Examples" && section[1] != "Aliases" {
 			entries = append(entries, commandEntry.FindAllStringSubmatch(section[2], -1)...)
