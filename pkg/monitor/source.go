@@ -107,6 +107,6 @@ func (s *Source) PublishLosses() error {
 }
 
 func (s *Source) setClock() {
-	booted := time.Now().Add(-bpf.BootTime())
+	booted := timeOfBoot(bpf.BootTime, time.Now)
 	s.booted.Store(&booted)
 }
