@@ -15,13 +15,8 @@ import (
 
 // awaitLocalRoutes returns when the namespace accepts packets for its IPv6 addresses that skip duplicate
 // detection. The kernel adds their routes in a work queue, which on a busy machine runs well after "ip" has ended.
-func awaitLocalRoutes() (err error) {
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
-		if err = checkLocalRoutes(); err == nil {
-			break
-		}
-	}
-	return err
+func awaitLocalRoutes() error {
+	return Poll(time.Minute, 5*time.Millisecond, checkLocalRoutes)
 }
 
 func checkLocalRoutes() error {

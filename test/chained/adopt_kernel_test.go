@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"syscall"
@@ -74,9 +73,7 @@ func (n *runningNode) startLoad() *background {
 }
 
 func (n *node) runWeir(args ...string) (output string, code int) {
-	cmd := exec.CommandContext(n.t.Context(), box.Binary(n.t, "weir"), append(args, "--socket", n.Socket())...)
-	out, _ := cmd.CombinedOutput()
-	return string(out), cmd.ProcessState.ExitCode()
+	return n.Weir(n.t, args...)
 }
 
 // checkEnforcement runs the command, and returns its exit code and a line for each result.

@@ -19,6 +19,7 @@ import (
 	cri "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
@@ -56,8 +57,7 @@ func startContainerd(t *testing.T) *runtimeNode {
 	require.NoError(t, err)
 	image := exec.CommandContext(t.Context(), "../../install/image.sh", "localhost/pause:1", t.TempDir()+"/pause.tar")
 	image.Env = append(os.Environ(), `ENTRYPOINT=["/bin/sleep", "3600"]`)
-	out, err := image.CombinedOutput()
-	require.NoError(t, err, "%s", out)
+	box.Must(t, image)
 	root, err := os.MkdirTemp("", "node") // short enough for sockets
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, os.RemoveAll(root)) })

@@ -159,10 +159,7 @@ func TestANormalNodeRefusesChainedMode(t *testing.T) {
 func (n *node) requireRefusedStart(text string, flags ...string) {
 	ctx, cancel := context.WithTimeout(n.t.Context(), answerLimit)
 	defer cancel()
-	var out []byte
-	require.Error(n.t, n.Node().Do(func() (err error) {
-		out, err = exec.CommandContext(ctx, n.Record.Agent, slices.Concat(n.Record.AgentArgs, flags)...).CombinedOutput()
-		return err
-	}))
-	require.Contains(n.t, string(out), text)
+	out, err := box.OutputIn(n.Node(), exec.CommandContext(ctx, n.Record.Agent, slices.Concat(n.Record.AgentArgs, flags)...))
+	require.Error(n.t, err)
+	require.Contains(n.t, out, text)
 }

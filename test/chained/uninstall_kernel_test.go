@@ -1,7 +1,6 @@
 package chained
 
 import (
-	"bytes"
 	"errors"
 	"io"
 	"net"
@@ -34,12 +33,10 @@ func (n *node) agentCommand(args ...string) *exec.Cmd {
 
 func (n *node) cleanUp(flags ...string) string {
 	n.t.Helper()
-	var out bytes.Buffer
-	cmd := n.cleanUpCommand(flags...)
-	cmd.Stdout, cmd.Stderr = &out, &out
-	require.NoError(n.t, n.Node().Do(cmd.Run), "%s", &out)
-	n.t.Logf("cleanup at %s: %s", time.Now().Format(time.TimeOnly), &out)
-	return out.String()
+	out, err := box.OutputIn(n.Node(), n.cleanUpCommand(flags...))
+	require.NoError(n.t, err, out)
+	n.t.Logf("cleanup at %s: %s", time.Now().Format(time.TimeOnly), out)
+	return out
 }
 
 // killCleanUp kills the command when it has blocked the packets of a hand-over.
@@ -50,11 +47,10 @@ func (n *node) killCleanUp() {
 		if err := cmd.Start(); err != nil {
 			return err
 		}
-		for end := time.Now().Add(streamPatience); time.Now().Before(end); time.Sleep(time.Millisecond) {
-			if _, err := new(nftables.Conn).ListTableOfFamily("weir_handover", nftables.TableFamilyINet); err == nil {
-				break
-			}
-		}
+		box.Soon(streamPatience, time.Millisecond, func() bool {
+			_, err := new(nftables.Conn).ListTableOfFamily("weir_handover", nftables.TableFamilyINet)
+			return err == nil
+		})
 		return cmd.Process.Kill()
 	}))
 	require.ErrorContains(n.t, cmd.Wait(), "killed")

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
@@ -22,8 +23,7 @@ const conformanceTests = 30 // 24 standard and 6 experimental
 var conformanceResult = regexp.MustCompile(`(PASS|FAIL|SKIP): TestSuite/\w+ \(.*\)`)
 
 func TestConformance(t *testing.T) {
-	out, err := exec.CommandContext(t.Context(), "./programs.sh", "conformance").CombinedOutput()
-	require.NoError(t, err, "%s", out)
+	box.Must(t, exec.CommandContext(t.Context(), "./programs.sh", "conformance"))
 	c := startSeveral(t, 2, extras{ // two pods in their node's network have the same ports
 		programs: "agnhost-conformance=/agnhost bash",
 		drops:    true, // the suite takes only a timeout for a denial

@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
@@ -189,11 +190,7 @@ func (d *day) awaitPods(query, problem string, pending func(corev1.Pod) bool) {
 
 // poll repeats a check until it passes or the time is over, and returns its last result.
 func poll(limit time.Duration, check func() error) error {
-	for end := time.Now().Add(limit); ; time.Sleep(time.Second) {
-		if err := check(); err == nil || time.Now().After(end) {
-			return err
-		}
-	}
+	return box.Poll(limit, time.Second, check)
 }
 
 // upgrade replaces agents, proxies and operator by the same image under a new tag.

@@ -5,7 +5,6 @@ package kube
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
@@ -34,7 +34,7 @@ func checkEdge(t *testing.T, kubeProxy bool) {
 	c.addNode()
 	bird := filepath.Join(t.TempDir(), "bird")
 	require.NoError(t, os.WriteFile(bird, []byte(edgeRouter), 0o600))
-	apiserver.Run(t, exec.Command("nsenter", "--net="+c.outside.Path(), apiserver.Program("bird"), "-d", "-c", bird, "-s", bird+".ctl"), filepath.Join(c.reports, "bird.log"))
+	box.Daemon(t, c.outside.Path(), filepath.Join(c.reports, "bird.log"), apiserver.Program("bird"), "-d", "-c", bird, "-s", bird+".ctl")
 	c.must(`helm install weir install/chart -n kube-system --set "kubeProxy=$KUBE_PROXY,apiServer.host=$API_SERVER,serviceCIDRs={$SERVICE_CIDRS}" \
 		--set 'loadBalancer.enabled=true,loadBalancer.probeInterval=2s,loadBalancer.bgpSecrets={unused},agent.settings.ingress-pods={default/app=web}'
 		kubectl -n kube-system rollout status daemonset/weir; kubectl -n kube-system rollout status daemonset/weir-speaker`)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
 	"github.com/weirnet/weir/test/machines"
 )
@@ -53,8 +54,7 @@ func TestKubeadmNodeSurvivesLinkFailuresARebootAndAPowerCut(t *testing.T) {
 
 func startKubeadmCluster(t *testing.T) *kubeadmCluster {
 	image := filepath.Join(t.TempDir(), "day.tar")
-	out, err := exec.CommandContext(t.Context(), tree+"/install/image.sh", "localhost/day:1", image, apiserver.Program("coredns")).CombinedOutput()
-	require.NoError(t, err, "%s", out)
+	box.Must(t, exec.CommandContext(t.Context(), tree+"/install/image.sh", "localhost/day:1", image, apiserver.Program("coredns")))
 	more := extras{reboots: true, stays: true, images: fmt.Sprintf("build/weir-image.tar %q", image)}
 	return &kubeadmCluster{cluster: startCluster(t, "ipv4,ipv6", false, more)}
 }
@@ -104,7 +104,7 @@ func (k *kubeadmCluster) startPods() {
 // await is like eventually, but allows for the speed of emulation.
 func (k *kubeadmCluster) await(script string) {
 	k.t.Helper()
-	require.NoError(k.t, poll(machines.Scaled(guestPatience), func() error {
+	require.NoError(k.t, poll(box.Scaled(guestPatience), func() error {
 		out, err := k.try(script)
 		if err != nil {
 			time.Sleep(5 * time.Second) // each attempt slows the guest down
@@ -123,12 +123,11 @@ func (k *kubeadmCluster) awaitRequests() {
 
 // checkConnectivity has one attempt, but waits long for its pods.
 func (k *kubeadmCluster) checkConnectivity() {
-	wait := machines.Scaled(guestPatience)
+	wait := box.Scaled(guestPatience)
 	ctx, cancel := context.WithTimeout(k.t.Context(), 2*wait)
 	defer cancel()
-	out, err := k.command(ctx, fmt.Sprint("bin/weir check connectivity --wait=", wait)).CombinedOutput()
-	require.NoError(k.t, err, "%s", out)
-	require.Equal(k.t, "20 of 20 connections had the right result\n", string(out))
+	out := box.Must(k.t, k.command(ctx, fmt.Sprint("bin/weir check connectivity --wait=", wait)))
+	require.Equal(k.t, "20 of 20 connections had the right result\n", out)
 }
 
 func (k *kubeadmCluster) checkNetwork() {

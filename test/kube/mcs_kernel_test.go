@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
@@ -47,8 +48,7 @@ func packMCSImages(t *testing.T) string {
 		../../install/image.sh docker.io/alpine/socat:1.7.4.4 "$0/socat.tar" socat
 		../../install/image.sh docker.io/nicolaka/netshoot:v0.15 "$0/netshoot.tar" dash=/bin/sh nc.openbsd=/bin/nc nslookup
 		../../install/image.sh localhost/coredns:test "$0/coredns.tar" "$1"`, dir, apiserver.Program("coredns"))
-	out, err := pack.CombinedOutput()
-	require.NoError(t, err, "%s", out)
+	box.Must(t, pack)
 	return dir
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/pkg/version"
+	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
@@ -76,9 +77,8 @@ func TestPublishingCopesWithRegistriesThatRefusePaths(t *testing.T) {
 		reference := "oci://" + registry + "/" + chart
 		assert.Contains(t, out, "install it with: helm install weir "+reference+" ")
 
-		rendered, err := exec.Command(apiserver.Program("helm"), "template", "weir", reference, "--version", version.Release, "--plain-http").CombinedOutput()
-		require.NoError(t, err, string(rendered))
-		assert.Contains(t, string(rendered), registry+"/weir:"+version.Release)
+		rendered := box.Must(t, exec.Command(apiserver.Program("helm"), "template", "weir", reference, "--version", version.Release, "--plain-http"))
+		assert.Contains(t, rendered, registry+"/weir:"+version.Release)
 	}
 
 	registry, out, err := publish("weir")

@@ -7,18 +7,16 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/stretchr/testify/require"
-
 	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/test/box"
 )
 
 // runScript runs bash outside any cluster. The first argument is $0.
 func runScript(t *testing.T, dir, script string, args ...string) {
+	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "bash", append([]string{"-ec", script}, args...)...)
 	cmd.Dir = dir
-	out, err := cmd.CombinedOutput()
-	require.NoError(t, err, "%s\n%s", script, out)
+	box.Must(t, cmd)
 }
 
 // packRelease writes the image of a release into a directory, and returns the path of its chart.

@@ -3,7 +3,6 @@ package laptop
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -204,9 +203,8 @@ func (f *keptFleet) roomIsShared(t *testing.T) {
 }
 
 func (s *scene) startHistoryOperator(t testing.TB, kubeconfig string) *apiserver.Process {
-	operator := exec.Command("nsenter", "--net="+s.netns, box.Binary(t, "weir-operator"), "--kubeconfig="+kubeconfig,
+	return box.Daemon(t, s.netns, filepath.Join(t.TempDir(), "operator.log"), box.Binary(t, "weir-operator"), "--kubeconfig="+kubeconfig,
 		"--namespace=network", "--history-days=35", "--webhook-addr=", "--health-addr=")
-	return apiserver.Run(t, operator, filepath.Join(t.TempDir(), "operator.log"))
 }
 
 func (s *enforced) historyOutlivesDisk(t *testing.T) {

@@ -20,7 +20,6 @@ import (
 
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/test/box"
-	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
 const (
@@ -162,8 +161,8 @@ func (s *enforced) deadlineHolds(t *testing.T) {
 	require.False(t, s.reaches(forgotten, payments))
 	s.run(t, 0, findOpening, "weir-learn")
 
-	operator := exec.Command("nsenter", "--net="+s.netns, box.Binary(t, "weir-operator"), "--kubeconfig="+s.server.Admin, "--webhook-addr=", "--health-addr=")
-	apiserver.Run(t, operator, filepath.Join(t.TempDir(), "operator.log"))
+	box.Daemon(t, s.netns, filepath.Join(t.TempDir(), "operator.log"), box.Binary(t, "weir-operator"),
+		"--kubeconfig="+s.server.Admin, "--webhook-addr=", "--health-addr=")
 	s.await(t, findOpening, "No resources")
 }
 

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
@@ -70,11 +69,10 @@ func (s *enforced) startPrometheus(t *testing.T) prometheus {
 	config := fmt.Sprintf(prometheusConfig, scrapeInterval, box.Tree(t, "install/monitoring/rules.yaml"))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "prometheus.yaml"), []byte(config), 0o600))
 
-	cmd := exec.Command("nsenter", "--net="+s.netns, apiserver.Program("prometheus"),
+	process := box.Daemon(t, s.netns, filepath.Join(dir, "prometheus.log"), apiserver.Program("prometheus"),
 		"--config.file="+filepath.Join(dir, "prometheus.yaml"),
 		"--storage.tsdb.path="+filepath.Join(dir, "data"),
 		"--web.listen-address="+prometheusAddr)
-	process := apiserver.Run(t, cmd, filepath.Join(dir, "prometheus.log"))
 
 	transport := &http.Transport{DialContext: s.server.Dial, DisableKeepAlives: true}
 	p := prometheus{dir, &http.Client{Transport: transport, Timeout: time.Minute}}

@@ -107,7 +107,7 @@ func (s *scene) addPod(t testing.TB, name, label, node string) {
 
 // command makes a script for the laptop.
 func (s *scene) command(ctx context.Context, script string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, "nsenter", "--net="+s.netns, "bash", "-ec", script)
+	cmd := box.CommandIn(ctx, s.netns, "bash", "-ec", script)
 	cmd.Dir, cmd.Env, cmd.WaitDelay = s.home, []string{"HOME=" + s.home, "PATH=" + s.home + "/bin:/usr/bin:/bin"}, time.Second
 	return cmd
 }
@@ -139,11 +139,10 @@ func (s *scene) grant(t *testing.T, user, verb, resource string) {
 func (s *scene) await(t testing.TB, script, pattern string) string {
 	t.Helper()
 	var out []byte
-	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); time.Sleep(500 * time.Millisecond) {
-		if out, _ = s.command(t.Context(), script).CombinedOutput(); regexp.MustCompile(pattern).Match(out) {
-			break
-		}
-	}
+	box.Soon(2*time.Minute, 500*time.Millisecond, func() bool {
+		out, _ = s.command(t.Context(), script).CombinedOutput()
+		return regexp.MustCompile(pattern).Match(out)
+	})
 	require.Regexp(t, pattern, string(out), script)
 	return string(out)
 }

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/test/box"
 )
 
 // GuestConfig describes a guest. Netns and Kernel are required.
@@ -63,12 +64,6 @@ type Guest struct {
 
 var errPoweredOff = errors.New("the guest is off")
 
-// Scaled multiplies a time limit by WEIR_TIMEOUT_FACTOR.
-func Scaled(limit time.Duration) time.Duration {
-	factor, _ := strconv.Atoi(os.Getenv("WEIR_TIMEOUT_FACTOR"))
-	return limit * time.Duration(max(factor, 1))
-}
-
 // StartGuest returns when the guest takes commands. The guest ends with the test.
 // The test must be in a folder directly below test/.
 func StartGuest(t *testing.T, config GuestConfig) *Guest {
@@ -102,13 +97,9 @@ func (g *Guest) file(name string) string { return filepath.Join(g.dir, name) }
 // onHost runs a command that must succeed. It also works during a test's cleanup.
 func onHost(t *testing.T, command ...string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), Scaled(time.Hour))
+	ctx, cancel := context.WithTimeout(context.Background(), box.Scaled(time.Hour))
 	defer cancel()
-	out, err := exec.CommandContext(ctx, command[0], command[1:]...).CombinedOutput()
-	if err != nil {
-		t.Fatalf("%s: %v\n%s", strings.Join(command, " "), err, out)
-	}
-	return string(out)
+	return box.Must(t, exec.CommandContext(ctx, command[0], command[1:]...))
 }
 
 func (g *Guest) makeDisk(t *testing.T) {
@@ -220,7 +211,7 @@ func (g *Guest) boot(t *testing.T) {
 
 // waitForJob waits for the exit status that guest/jobs.sh writes.
 func (g *Guest) waitForJob(job string, limit time.Duration) error {
-	timeout := time.After(Scaled(limit))
+	timeout := time.After(box.Scaled(limit))
 	for {
 		text, _ := os.ReadFile(g.file(job + ".status")) // missing while the job runs
 		if status, complete := strings.CutSuffix(string(text), "\n"); complete {
@@ -234,7 +225,7 @@ func (g *Guest) waitForJob(job string, limit time.Duration) error {
 		case <-g.off:
 			return errPoweredOff
 		case <-timeout:
-			return fmt.Errorf("not done after %v; on a slow host, set WEIR_TIMEOUT_FACTOR=3", Scaled(limit))
+			return fmt.Errorf("not done after %v; on a slow host, set WEIR_TIMEOUT_FACTOR=3", box.Scaled(limit))
 		case <-time.After(50 * time.Millisecond):
 		}
 	}
@@ -270,7 +261,7 @@ func (g *Guest) Reboot(t *testing.T) {
 	out, err := g.Try(15*time.Minute, "systemctl reboot") // the shutdown may end this job
 	select {
 	case <-g.off:
-	case <-time.After(Scaled(15 * time.Minute)):
+	case <-time.After(box.Scaled(15 * time.Minute)):
 		t.Fatalf("the guest did not shut down; systemctl reboot: %v\n%s", err, out)
 	}
 	g.boot(t)

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/test/box"
 )
 
 func TestSmallGuests(t *testing.T) {
@@ -45,7 +46,7 @@ func TestChainedGuest(t *testing.T) {
 		env := testutils.Kernel(t)
 		g := startSmallGuest(t, GuestConfig{Netns: env.Netns, Kernel: "6.1", Arch: "amd64", Packages: []string{"containernetworking-plugins", "ipvsadm"}})
 		g.Run(t, "modprobe -a br_netfilter ip_vs_rr nf_conntrack_netlink; modprobe dummy numdummies=0")
-		t.Setenv("WEIR_TIMEOUT_FACTOR", fmt.Sprint(int(Scaled(20)))) // these tests have the limits of a real processor
+		t.Setenv("WEIR_TIMEOUT_FACTOR", fmt.Sprint(int(box.Scaled(20)))) // these tests have the limits of a real processor
 		g.runInside(t, "test/chained", `-test.run="BesideIPVS|StatefulFilters"`)
 	})
 }

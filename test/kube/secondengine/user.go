@@ -54,12 +54,7 @@ func (s *scenario) await(t *testing.T, script, pattern string) string {
 
 // soon repeats a check until it holds, or the patience ends.
 func soon(holds func() bool) bool {
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(300 * time.Millisecond) {
-		if holds() {
-			return true
-		}
-	}
-	return false
+	return box.Soon(patience, 300*time.Millisecond, holds)
 }
 
 // readme returns the first command with some words in the README's steps for a running cluster.

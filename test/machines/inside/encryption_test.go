@@ -99,7 +99,7 @@ func (s *shop) plaintextOf(t *testing.T) map[secretWay]bool {
 }
 
 func (w secretWay) send(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, scaled(answerTime))
+	ctx, cancel := context.WithTimeout(ctx, box.Scaled(answerTime))
 	defer cancel()
 	conn, err := w.from.Dial(ctx, w.network, w.address)
 	if err != nil {
@@ -132,7 +132,7 @@ func (s *shop) countDatagrams(t *testing.T) (stop func()) {
 	return func() {
 		cancel()
 		sending.Wait()
-		assert.Eventually(t, func() bool { return echoed.Load() == sent.Load() }, scaled(answerTime), 50*time.Millisecond)
+		assert.Eventually(t, func() bool { return echoed.Load() == sent.Load() }, box.Scaled(answerTime), 50*time.Millisecond)
 		assert.Positive(t, sent.Load())
 		t.Logf("%d datagrams sent, %d echoed", sent.Load(), echoed.Load())
 	}

@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -22,6 +21,7 @@ import (
 	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/test/box"
 )
 
 const (
@@ -150,15 +150,11 @@ func isLinux61(t *testing.T) bool {
 // sh runs a script that must succeed. It also works during a test's cleanup.
 func sh(t *testing.T, ns lab.Netns, script string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), scaled(patience))
+	ctx, cancel := context.WithTimeout(context.Background(), box.Scaled(patience))
 	defer cancel()
-	var out []byte
-	err := ns.Do(func() (err error) {
-		out, err = exec.CommandContext(ctx, "sh", "-ec", script).CombinedOutput()
-		return err
-	})
+	out, err := box.OutputIn(ns, exec.CommandContext(ctx, "sh", "-ec", script))
 	require.NoError(t, err, "%s\n%s", script, out)
-	return string(out)
+	return out
 }
 
 const (
@@ -166,17 +162,8 @@ const (
 	answerTime = 5 * time.Second // for one attempt
 )
 
-func scaled(limit time.Duration) time.Duration {
-	factor, _ := strconv.Atoi(os.Getenv("WEIR_TIMEOUT_FACTOR"))
-	return limit * time.Duration(max(factor, 1))
-}
-
 func retry(limit time.Duration, attempt func() error) error {
-	for deadline := time.Now().Add(scaled(limit)); ; time.Sleep(time.Second) {
-		if err := attempt(); err == nil || time.Now().After(deadline) {
-			return err
-		}
-	}
+	return box.Poll(box.Scaled(limit), time.Second, attempt)
 }
 
 // eventually logs the first failure, so that the output shows what did not work at once.

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/test/box"
 )
 
 // counter counts the forwarded packets of known connections.
@@ -59,7 +61,7 @@ func (s *shop) checkOutsideTraffic(t *testing.T) {
 				checkEcho(t, scanner, net.JoinHostPort(a.String(), fmt.Sprint(echoPort)))
 			}
 			for _, conn := range open {
-				require.NoError(t, conn.SetDeadline(time.Now().Add(scaled(patience))))
+				require.NoError(t, conn.SetDeadline(time.Now().Add(box.Scaled(patience))))
 				require.NoError(t, exchange(conn, 100_000), "a connection that began under this or an earlier value")
 			}
 		})
@@ -104,7 +106,7 @@ func (s *shop) waitForFirewallToSee(t *testing.T, want, address string) {
 		}
 		defer func() { _ = conn.Close() }()
 
-		err = conn.SetDeadline(time.Now().Add(scaled(exchanges * answerTime)))
+		err = conn.SetDeadline(time.Now().Add(box.Scaled(exchanges * answerTime)))
 		for i := 0; i < exchanges && err == nil; i++ {
 			err = exchange(conn, 100)
 		}

@@ -26,6 +26,7 @@ import (
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/cli/probe"
 	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/test/box"
 )
 
 func (s *shop) checkTable(t *testing.T) {
@@ -35,7 +36,7 @@ func (s *shop) checkTable(t *testing.T) {
 	require.NoError(t, err)
 	eventually(t, func() error {
 		results := s.Matrix(s.Sources(), s.Targets())
-		denials, err := probe.SendAcross(t.Context(), s.agents(), results, lab.ProbeOptions{Timeout: scaled(answerTime)})
+		denials, err := probe.SendAcross(t.Context(), s.agents(), results, lab.ProbeOptions{Timeout: box.Scaled(answerTime)})
 		if err != nil {
 			return err
 		}
@@ -66,7 +67,7 @@ func (s *shop) checkHTTPAndDNS(t *testing.T) {
 	} {
 		request := lab.Request{From: "shop/api", To: c.to, Method: c.method, Target: c.target}
 		eventually(t, func() error {
-			got, err := s.Ask(t.Context(), request, scaled(answerTime))
+			got, err := s.Ask(t.Context(), request, box.Scaled(answerTime))
 			if err != nil || got == c.want {
 				return err
 			}
@@ -123,7 +124,7 @@ func checkEcho(t *testing.T, from lab.Source, addresses ...string) {
 
 // echo expects a short message back, and then one of the given size.
 func echo(ctx context.Context, from lab.Netns, dialer net.Dialer, network, address string, size int) error {
-	dialer.Deadline = time.Now().Add(scaled(answerTime))
+	dialer.Deadline = time.Now().Add(box.Scaled(answerTime))
 	var conn net.Conn
 	err := from.Do(func() (err error) {
 		conn, err = dialer.DialContext(ctx, network, address)
@@ -209,7 +210,7 @@ var errPassed = errors.New("the connection has passed")
 
 // expectDenial returns nil if a connection by TCP or SCTP fails, and an agent reports its denial.
 func (s *shop) expectDenial(t *testing.T, from string, proto types.Proto, address string) error {
-	client, dialer := s.end(t, from), net.Dialer{Timeout: scaled(time.Second)}
+	client, dialer := s.end(t, from), net.Dialer{Timeout: box.Scaled(time.Second)}
 	if proto == types.ProtoSCTP {
 		dialer.Control = useSCTP
 	}
