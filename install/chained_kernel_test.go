@@ -2,7 +2,6 @@ package install
 
 import (
 	"fmt"
-	"os/exec"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -60,8 +59,8 @@ func TestTheChainedChartOnAnAPIServer(t *testing.T) {
 	operator := box.Binary(t, "weir-operator")
 	env := testutils.Kernel(t, apiserver.Needs("helm")...)
 	s := apiserver.Start(t, apiserver.Options{Netns: env.Path()})
-	run := func(args ...string) (string, error) {
-		out, err := exec.CommandContext(t.Context(), "nsenter", append([]string{"--net=" + env.Path()}, args...)...).CombinedOutput()
+	run := func(program string, args ...string) (string, error) {
+		out, err := box.CommandIn(t.Context(), env.Path(), program, args...).CombinedOutput()
 		return string(out), err
 	}
 	template := func(chained bool) string {

@@ -74,7 +74,7 @@ func startPlane(t *testing.T, netns string) *plane {
 }
 
 func (p *plane) command(t *testing.T, program string, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(t.Context(), "nsenter", append([]string{"--net=" + p.netns, program}, args...)...)
+	cmd := box.CommandIn(t.Context(), p.netns, program, args...)
 	path := []string{filepath.Dir(p.operator), filepath.Dir(apiserver.Program("helm")), os.Getenv("PATH")}
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+p.Admin, "KUBECACHEDIR="+p.dir, "PATH="+strings.Join(path, ":"))
 	cmd.Dir, cmd.WaitDelay = p.dir, time.Second

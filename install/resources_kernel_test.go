@@ -3,7 +3,6 @@ package install
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -126,11 +125,10 @@ func TestTheAPIServerAcceptsLowLimitsWithTheReusedDefaultsOfEachRelease(t *testi
 	env := testutils.Kernel(t, apiserver.Needs("helm")...)
 	s := apiserver.Start(t, apiserver.Options{Netns: env.Path()})
 	helm := func(values string, args ...string) {
-		cmd := exec.CommandContext(t.Context(), "nsenter", "--net="+env.Path(), apiserver.Program("helm"), "--kubeconfig="+s.Admin, "-n", "kube-system")
+		cmd := box.CommandIn(t.Context(), env.Path(), apiserver.Program("helm"), "--kubeconfig="+s.Admin, "-n", "kube-system")
 		cmd.Args = append(cmd.Args, args...)
 		cmd.Stdin = strings.NewReader(values)
-		out, err := cmd.CombinedOutput()
-		require.NoError(t, err, "%q\n%s", args, out)
+		box.Must(t, cmd)
 	}
 
 	for _, release := range box.Releases(t) {

@@ -2,7 +2,6 @@ package install
 
 import (
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -48,10 +47,8 @@ func TestBothSpellingsUpgradeEachReleaseWithReusedValues(t *testing.T) {
 	env := testutils.Kernel(t, apiserver.Needs("helm")...)
 	s := apiserver.Start(t, apiserver.Options{Netns: env.Path()})
 	helm := func(args ...string) string {
-		args = append([]string{"--net=" + env.Path(), apiserver.Program("helm"), "--kubeconfig=" + s.Admin, "-n", "kube-system"}, args...)
-		out, err := exec.CommandContext(t.Context(), "nsenter", args...).CombinedOutput()
-		require.NoError(t, err, "%q\n%s", args, out)
-		return string(out)
+		args = append([]string{"--kubeconfig=" + s.Admin, "-n", "kube-system"}, args...)
+		return box.Must(t, box.CommandIn(t.Context(), env.Path(), apiserver.Program("helm"), args...))
 	}
 	upgrade := func(values string) string {
 		_, objects, _ := strings.Cut(helm("upgrade", "weir", "chart", "--reuse-values", "--dry-run=server", "--set=relay.enabled=true,"+values), "HOOKS:")

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -121,7 +120,7 @@ func TestAPolicyIsEnforcedOnlyOutsideAudit(t *testing.T) {
 	})
 	c.step("the hook of an uninstall clears the condition, even if a node is not clean", func(c cluster) {
 		require.NoError(c, b.KillAgent())
-		out, err := exec.CommandContext(c.Context(), "nsenter", "--net="+c.netns, box.Binary(c, "weir-operator"), "uninstall", "--timeout=0",
+		out, err := box.CommandIn(c.Context(), c.netns, box.Binary(c, "weir-operator"), "uninstall", "--timeout=0",
 			"--kubeconfig="+c.Kubeconfig(account+"weir-uninstall")).CombinedOutput()
 		require.Error(c, err)
 		require.NotContains(c, string(out), "Enforced")

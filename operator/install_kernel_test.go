@@ -40,14 +40,13 @@ func TestADefaultInstallation(t *testing.T) {
 }
 
 func (c cluster) tool(ctx context.Context, name string, args ...string) *exec.Cmd {
-	return exec.CommandContext(ctx, "nsenter", append([]string{"--net=" + c.netns, apiserver.Program(name), "--kubeconfig=" + c.Admin}, args...)...)
+	return box.CommandIn(ctx, c.netns, apiserver.Program(name), append([]string{"--kubeconfig=" + c.Admin}, args...)...)
 }
 
 func (c cluster) helm(verb string, args ...string) {
 	ctx, cancel := context.WithTimeout(c.Context(), storetest.Patience)
 	defer cancel()
-	out, err := c.tool(ctx, "helm", append([]string{verb, "weir", "--namespace=kube-system"}, args...)...).CombinedOutput()
-	require.NoError(c, err, "%s", out)
+	box.Must(c, c.tool(ctx, "helm", append([]string{verb, "weir", "--namespace=kube-system"}, args...)...))
 }
 
 func (c cluster) upgradesKeep(store string) {

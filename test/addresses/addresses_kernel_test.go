@@ -45,11 +45,6 @@ func restart(t *testing.T, b *box.Box, flags ...string) {
 	require.NoError(t, b.StartReady(box.WaitReady))
 }
 
-func status(t *testing.T, b *box.Box) (string, error) {
-	out, err := exec.Command(box.Binary(t, "weir"), "--socket", b.Socket(), "status").CombinedOutput()
-	return string(out), err
-}
-
 func TestAfterARebootNoPodHasTheRightsOfAnother(t *testing.T) {
 	env := testutils.Kernel(t, testutils.Tool("nft"))
 	c := box.StartCluster(t, box.Options{BPFRoot: env.BPFRoot, Files: shop}, lab.NodeSpecs(2), lab.Pod{Namespace: "t", Name: "db", Node: "n1", Ports: []lab.Port{web}},
@@ -110,11 +105,11 @@ func TestAddressesWithAnAPIServer(t *testing.T) {
 	})
 
 	t.Run("pods of a former prefix are named and evicted", func(t *testing.T) {
-		out, _ := status(t, b)
+		out, _ := b.Weir(t, "status")
 		require.NotContains(t, out, "pod-outside-pool")
 		restart(t, b, "--ipv4-pool=10.79.0.0/24", "--ipv6-pool=fd00:78::/120")
-		out, err := status(t, b)
-		require.EqualError(t, err, "exit status 1")
+		out, code := b.Weir(t, "status")
+		require.Equal(t, 1, code)
 		require.Regexp(t, "pod-outside-pool: .*default/heir", out)
 
 		report(b.Add(schedule("good")), "Running")
@@ -171,7 +166,7 @@ func TestEndpointsOutliveSwappedIdentitiesAndASecondRecord(t *testing.T) {
 	require.NoError(t, b.StartReady(box.WaitReady))
 	b.Settle()
 	assert.Equal(t, before, numbers())
-	out, _ := status(t, b)
+	out, _ := b.Weir(t, "status")
 	assert.Contains(t, out, second+" could not be used and was set aside")
 	b.Eventually("api reaches db", func() bool { return b.Try(api.Netns, api.Addresses[0], db.Addresses[0], web) == nil })
 }

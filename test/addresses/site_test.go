@@ -100,9 +100,7 @@ func bothWays(a, b end, port uint16) []lab.Result {
 
 func (s site) eventually(what any, ok func() bool) {
 	s.t.Helper()
-	for end := time.Now().Add(20 * time.Second); !ok(); time.Sleep(20 * time.Millisecond) {
-		require.True(s.t, time.Now().Before(end), "waiting for %v", what)
-	}
+	require.True(s.t, box.Soon(20*time.Second, 20*time.Millisecond, ok), "waiting for %v", what)
 }
 
 func (s site) allowed(probes ...[]lab.Result) {

@@ -131,9 +131,7 @@ func shell(t *testing.T, dir, script string, args ...string) string {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", append([]string{"-ec", script}, args...)...)
 	cmd.Dir, cmd.WaitDelay = dir, time.Minute
-	out, err := cmd.CombinedOutput()
-	require.NoError(t, err, "%s %q\n%s", script, args, out)
-	return string(out)
+	return box.Must(t, cmd)
 }
 
 func readFile(t *testing.T, path ...string) string {

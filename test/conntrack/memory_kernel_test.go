@@ -114,12 +114,9 @@ func TestAnAgentOnALargeMachineServesWithinItsMemoryLimit(t *testing.T) {
 			}
 
 			require.NoError(t, b.StopAgent())
-			var out []byte
-			require.Error(t, b.Node().Do(func() (err error) {
-				out, err = exec.CommandContext(t.Context(), b.Record.Agent, append(b.Record.AgentArgs, "--conntrack-entries=1048576")...).CombinedOutput()
-				return err
-			}))
-			require.Regexp(t, "conntrack-entries 1048576.* memory limit is 256 MiB", string(out))
+			out, err := box.OutputIn(b.Node(), exec.CommandContext(t.Context(), b.Record.Agent, append(b.Record.AgentArgs, "--conntrack-entries=1048576")...))
+			require.Error(t, err)
+			require.Regexp(t, "conntrack-entries 1048576.* memory limit is 256 MiB", out)
 		})
 	}
 }

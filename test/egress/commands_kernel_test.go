@@ -3,7 +3,6 @@ package egress
 import (
 	"fmt"
 	"net/http"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -23,9 +22,9 @@ import (
 // awaitOutput runs weir on a node until its output matches.
 func awaitOutput(t *testing.T, n *box.Box, pattern string, args ...string) {
 	t.Helper()
-	eventually(t, func() error {
-		out, _ := exec.CommandContext(t.Context(), box.Binary(t, "weir"), append([]string{"--socket", n.Socket()}, args...)...).CombinedOutput() // the text tells
-		if !regexp.MustCompile(pattern).Match(out) {
+	box.Await(t, func() error {
+		out, _ := n.Weir(t, args...) // the text tells
+		if !regexp.MustCompile(pattern).MatchString(out) {
 			return fmt.Errorf("weir %v on %s does not print %q:\n%s", args, n.Record.NodeName, pattern, out)
 		}
 		return nil
@@ -105,8 +104,8 @@ func TestEgressPoliciesOfAnAPIServer(t *testing.T) {
 	t.Log("a mistake closes the destinations, and gets an Event")
 	s.apply("bank", bank.String())
 	awaitDropped(t, pod, s.bank)
-	awaitWarning(t, s.n1, "spec.egressGateway.egressIP")
-	eventually(t, func() error {
+	s.n1.AwaitWarning(t, "spec.egressGateway.egressIP")
+	box.Await(t, func() error {
 		_, events := s.api.Do(http.MethodGet, "/api/v1/namespaces/default/events?fieldSelector=reason=Refused", "")
 		if !regexp.MustCompile(`egressIP.*cannot reach its destinations`).MatchString(events) {
 			return fmt.Errorf("no Event names the field: %s", events)
@@ -130,7 +129,7 @@ func TestEgressPoliciesOfAnAPIServer(t *testing.T) {
 
 	t.Log("an agent with the feature off names the stored policies")
 	restart(t, s.n3, "--enable-egress-gateway=false")
-	awaitWarning(t, s.n3, "the egress gateway is off, so the pods of these policies leave with their usual address: bank-4")
+	s.n3.AwaitWarning(t, "the egress gateway is off, so the pods of these policies leave with their usual address: bank-4")
 
 	if !testmode.Long() { // the short forms build only the first and the last release
 		return
@@ -143,5 +142,5 @@ func TestEgressPoliciesOfAnAPIServer(t *testing.T) {
 	record.AgentArgs = slices.DeleteFunc(record.AgentArgs, func(flag string) bool { return flag == "--enable-egress-gateway" })
 	require.NoError(t, s.n1.StartReady(box.WaitReady))
 	awaitSource(t, s.run(s.n1, "b", "billing"), s.bank, own(1)...)
-	assert.NotRegexp(t, "lost|EgressGateway", warnings(t, s.n1))
+	assert.NotRegexp(t, "lost|EgressGateway", s.n1.Warnings(t))
 }

@@ -232,7 +232,7 @@ func (s *speakerSite) killSpeaker(t *testing.T) {
 	s.moveAndReturn(t, func(gateway *box.Box) func() {
 		s.stopSpeaker(t, gateway, syscall.SIGKILL)
 		return func() {
-			awaitWarning(t, gateway, "no speaker runs here")
+			gateway.AwaitWarning(t, "no speaker runs here")
 			s.startSpeaker(gateway, box.Binary(t, "weir-speaker"))
 		}
 	})
@@ -243,13 +243,12 @@ func (s *speakerSite) runFormerSpeaker(t *testing.T) {
 	former := filepath.Join(s.dir, "former-speaker")
 	build := exec.CommandContext(t.Context(), "go", "build", testmode.FormerBuildFlag, "-buildvcs=false", "-o", former, "./cmd/weir-speaker")
 	build.Dir = box.FormerSource(t, release)
-	out, err := build.CombinedOutput()
-	require.NoError(t, err, "%s", out)
+	box.Must(t, build)
 
 	s.moveAndReturn(t, func(gateway *box.Box) func() {
 		s.stopSpeaker(t, gateway, syscall.SIGTERM)
 		s.startSpeaker(gateway, former)
-		awaitWarning(t, gateway, "its speaker does not know the policy")
+		gateway.AwaitWarning(t, "its speaker does not know the policy")
 		return func() {
 			s.stopSpeaker(t, gateway, syscall.SIGTERM)
 			s.startSpeaker(gateway, box.Binary(t, "weir-speaker"))
@@ -259,7 +258,7 @@ func (s *speakerSite) runFormerSpeaker(t *testing.T) {
 
 func (s *speakerSite) stopSourceSpeaker(t *testing.T) {
 	s.stopSpeaker(t, s.n1, syscall.SIGTERM)
-	awaitWarning(t, s.n1, "follows no failover")
+	s.n1.AwaitWarning(t, "follows no failover")
 	s.awaitCalm(t)
 	s.startSpeaker(s.n1, box.Binary(t, "weir-speaker"))
 }
@@ -280,18 +279,18 @@ func (s *speakerSite) splitGossip(t *testing.T) {
 
 	mend := s.drop(t, "meta l4proto { tcp, udp } th dport 7947", "ether type 0x88b5")
 	for n, pod := range pods {
-		eventually(t, func() error {
+		box.Await(t, func() error {
 			if named := s.gatewayAt(n, first); named != n.Record.NodeName {
 				return fmt.Errorf("%s takes %q for the gateway", n.Record.NodeName, named)
 			}
 			return nil
 		})
-		awaitWarning(t, n, "some speakers do not answer")
+		n.AwaitWarning(t, "some speakers do not answer")
 		for range 20 {
 			_ = s.passes(first, pod, n)
 		}
 	}
-	awaitWarning(t, s.n1, "hears from no gateway")
+	s.n1.AwaitWarning(t, "hears from no gateway")
 
 	mend()
 	for _, pod := range pods {
@@ -337,7 +336,7 @@ func (s *speakerSite) stopGatewayAgent(t *testing.T) {
 
 	require.NoError(t, gateway.StopAgent())
 	begin := time.Now()
-	awaitWarning(t, s.n1, "the agent does not run")
+	s.n1.AwaitWarning(t, "the agent does not run")
 	s.awaitCalm(t)
 	s.awaitGateway(t, first, first.pod, standby)
 	t.Logf("the traffic moved after %.0f s", time.Since(begin).Seconds())
@@ -368,7 +367,7 @@ func (s *speakerSite) unplugSideLink(t *testing.T) {
 	begin := time.Now()
 	s.awaitGateway(t, e, e.pod, standby)
 	t.Logf("the traffic moved after %.1f s", time.Since(begin).Seconds())
-	awaitWarning(t, gateway, "the link of fd00:5::80 is down")
+	gateway.AwaitWarning(t, "the link of fd00:5::80 is down")
 	plug(gateway)
 }
 
@@ -379,10 +378,10 @@ func (s *speakerSite) handOutAddress(t *testing.T) {
 ---
 {apiVersion: cilium.io/v2, kind: CiliumL2AnnouncementPolicy, metadata: {name: lan}, spec: {
   loadBalancerIPs: true, nodeSelector: {matchExpressions: [{key: role, operator: DoesNotExist}]}}}`, first.address))
-	awaitWarning(t, s.n1, "CiliumLoadBalancerIPPool lan may give a Service the address")
+	s.n1.AwaitWarning(t, "CiliumLoadBalancerIPPool lan may give a Service the address")
 
 	s.api.Apply("{apiVersion: v1, kind: Service, metadata: {name: web}, spec: {type: LoadBalancer, ports: [{port: 80}]}}")
-	awaitWarning(t, s.n1, "the Service default/web has the address")
+	s.n1.AwaitWarning(t, "the Service default/web has the address")
 	open := s.openPool(t, first, first.pod, 4)
 	for range 20 {
 		time.Sleep(100 * time.Millisecond)

@@ -31,7 +31,7 @@ func (s *story) gatewayIsCalled(t *testing.T) {
 	awaitTCP := func(to *host, want []netip.Addr) {
 		t.Helper()
 		for i, a := range to.addrs {
-			eventually(t, func() error {
+			box.Await(t, func() error {
 				if got, err := source(s.remote.Netns, "tcp", a); got != want[i] {
 					return fmt.Errorf("%s sees %s instead of %s: %v", a, got, want[i], err)
 				}
@@ -56,14 +56,14 @@ func (s *story) gatewayIsCalled(t *testing.T) {
 	s.apply("cache", policy{name: "cache", app: "billing", destinations: []string{"169.254.20.0/24"}}.String())
 	defer s.remove("cache")
 	awaitOutput(t, s.n3, "unless the pod's node has", "policy", "explain", "-f", s.Record.SourceDir, "t/remote", cache.String(), "53")
-	eventually(t, func() error {
+	box.Await(t, func() error {
 		e, err := s.n1.Agent.Why(t.Context(), "t/remote", cache.String(), "53", "UDP")
 		if e.Gateway.Policy != "" {
 			return fmt.Errorf("the answer names a gateway: %s", e.Text)
 		}
 		return err
 	})
-	eventually(t, func() error {
+	box.Await(t, func() error {
 		_, _ = source(s.remote.Netns, "tcp", cache) // only its flow counts
 		flows := box.Sh(t, s.n1.Node(), "%s --socket %s observe --last 200 | grep -F '> %s' | tail -1", box.Binary(t, "weir"), s.n1.Socket(), cache)
 		if !strings.Contains(flows, "(host)") || strings.Contains(flows, "(by n2") {
@@ -117,7 +117,7 @@ func (s *story) gatewayIsCalled(t *testing.T) {
 // awaitRefusal waits until TCP to the sourcePort gets no answer.
 func awaitRefusal(t *testing.T, pod *lab.AttachedPod, a netip.Addr) {
 	t.Helper()
-	eventually(t, func() error {
+	box.Await(t, func() error {
 		if got, err := source(pod.Netns, "tcp", a); err == nil {
 			return fmt.Errorf("%s answers %s", a, got)
 		}
@@ -143,7 +143,7 @@ func echoDatagrams(t *testing.T, pod *lab.AttachedPod, server lab.Netns, a netip
 	}()
 
 	flow := dial(t, pod.Netns, "udp", a, port)
-	eventually(t, func() error { return echo(flow, 2000, 300*time.Millisecond) })
+	box.Await(t, func() error { return echo(flow, 2000, 300*time.Millisecond) })
 }
 
 // onePortIsBlocked closes the port of n3, while n2 goes on answering.
@@ -154,8 +154,8 @@ func (s *story) onePortIsBlocked(t *testing.T) {
 	traffic := startChatter(t, s.other, s.remote)
 
 	box.Sh(t, s.n3.Node(), "nft 'table inet fw { chain c { type filter hook input priority 0; udp dport 8473 drop; }; }'")
-	awaitWarning(t, s.n1, "the egress gateway n3, but no packet comes back")
-	require.NotContains(t, warnings(t, s.n1), "gateway n2")
+	s.n1.AwaitWarning(t, "the egress gateway n3, but no packet comes back")
+	require.NotContains(t, s.n1.Warnings(t), "gateway n2")
 	awaitOutput(t, s.n1, `(?s)bank-4 [^\n]* -\n.*other-4 [^\n]* n3 or the destinations`, "egress", "list")
 	awaitOutput(t, s.n1, "(?s): unknown\n.*n3 or the destinations", "why", "t/remote", s.other.addrs[0].String()+":443")
 
@@ -190,7 +190,7 @@ iifname != cloud ip saddr %s drop; iifname != cloud ip6 saddr %s drop; }; }'`, s
 	t.Log("a rule that cannot be copied gets a warning")
 	for i, ip := range []string{"ip -4", "ip -6"} {
 		box.Sh(t, s.n2.Node(), "%s rule add from %s table main suppress_prefixlength 0 pref 999", ip, second[i])
-		awaitWarning(t, s.n2, "leads through eth2 "+warning+second[i].String())
+		s.n2.AwaitWarning(t, "leads through eth2 "+warning+second[i].String())
 		box.Sh(t, s.n2.Node(), "%s route add %s via %s", ip, otherCIDRs[i], router[i])
 		awaitNoWarning(t, s.n2, warning)
 	}

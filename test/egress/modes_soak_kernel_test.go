@@ -49,9 +49,9 @@ func (s *story) othersCutShort(t *testing.T) {
 		return read() - before
 	}
 
-	eventually(t, func() error {
+	box.Await(t, func() error {
 		if packets := onStack(s.other); packets > 20 {
-			return fmt.Errorf("%d packets have passed the stack\n%s", packets, warnings(t, s.n1))
+			return fmt.Errorf("%d packets have passed the stack\n%s", packets, s.n1.Warnings(t))
 		}
 		return nil
 	})

@@ -53,7 +53,7 @@ func (s *story) proxied(t *testing.T) {
 		resolver := net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return pod.Netns.Dial(ctx, "udp", netip.AddrPortFrom(s.bank.addrs[0], dnsPort).String())
 		}}
-		eventually(t, func() error {
+		box.Await(t, func() error {
 			found, err := resolver.LookupNetIP(t.Context(), "ip", "bank.example.com.")
 			if err == nil && len(found) != 2 {
 				return fmt.Errorf("the bank has the addresses %v", found)
@@ -81,7 +81,7 @@ func awaitPage(t *testing.T, from *lab.AttachedPod, url, part string) {
 		DisableKeepAlives: true,
 		TLSClientConfig:   &tls.Config{ServerName: "bank.example.com", InsecureSkipVerify: true},
 	}}
-	eventually(t, func() error {
+	box.Await(t, func() error {
 		answer, err := client.Get(url)
 		if err != nil {
 			return err
@@ -106,7 +106,7 @@ ip addr add 198.19.1.1/24 dev second; ip addr add fd00:198:1::1/64 dev second no
 	box.Sh(t, s.n2.Node(), "ip link set eth1 up; ip addr add %s/24 dev eth1; ip addr add %s/64 dev eth1 nodad", second[0], second[1])
 	toOther.iface = "eth1"
 	s.apply("other", toOther.String())
-	awaitWarning(t, s.n2, "the route to 192.0.2.0/24 does not lead through eth1")
+	s.n2.AwaitWarning(t, "the route to 192.0.2.0/24 does not lead through eth1")
 	awaitDropped(t, s.remote, s.other)
 	awaitDropped(t, s.onGateway, s.other)
 	s.awaitDrops(t, s.n2, "wrong-interface")
@@ -127,10 +127,10 @@ const closedNodes = `{apiVersion: cilium.io/v2, kind: CiliumClusterwideNetworkPo
   spec: {nodeSelector: {}, ingress: [{}], egress: [{}]}}`
 
 func (s *story) hostPolicy(t *testing.T) {
-	eventually(t, func() error { _, err := source(s.n1.Node(), "udp", s.other.addrs[0]); return err })
+	box.Await(t, func() error { _, err := source(s.n1.Node(), "udp", s.other.addrs[0]); return err })
 	s.apply("nodes", closedNodes)
 	for _, n := range s.Boxes {
-		eventually(t, func() error {
+		box.Await(t, func() error {
 			if _, err := source(n.Node(), "udp", s.other.addrs[0]); err == nil {
 				return errors.New("the node is still open")
 			}
@@ -142,7 +142,7 @@ func (s *story) hostPolicy(t *testing.T) {
 		require.NoError(t, checkSource(s.remote, s.bank, bankSource...))
 	}
 	s.remove("nodes")
-	eventually(t, func() error { _, err := source(s.n1.Node(), "udp", s.other.addrs[0]); return err })
+	box.Await(t, func() error { _, err := source(s.n1.Node(), "udp", s.other.addrs[0]); return err })
 }
 
 // forgeries sends to the gateway's port from a pod, an outside host and a process of a node.

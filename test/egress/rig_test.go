@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -20,7 +19,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
@@ -155,7 +153,7 @@ func siteObjects(gateways ...string) string {
 func (s *site) moveToAPIServer() {
 	t := s.t
 	s.api = apiserver.Start(t, apiserver.Options{Netns: string(s.Node()), Addr: routerAddrs[0]})
-	operator := exec.CommandContext(t.Context(), "nsenter", "--net="+string(s.Node()), box.Binary(t, "weir-operator"),
+	operator := box.CommandIn(t.Context(), s.Node(), box.Binary(t, "weir-operator"),
 		"--kubeconfig="+s.api.Admin, "--egress-gateway", "--leader-elect=false", "--webhook-addr=", "--health-addr=")
 	apiserver.Run(t, operator, filepath.Join(t.TempDir(), "operator.log")).Await(t, func() error {
 		if code, answer := s.api.Do(http.MethodGet, "/apis/cilium.io/v2/ciliumegressgatewaypolicies", ""); code != http.StatusOK {
@@ -401,13 +399,13 @@ func checkSource(pod *lab.AttachedPod, to *host, want ...netip.Addr) error {
 
 func awaitSource(t *testing.T, pod *lab.AttachedPod, to *host, want ...netip.Addr) {
 	t.Helper()
-	eventually(t, func() error { return checkSource(pod, to, want...) })
+	box.Await(t, func() error { return checkSource(pod, to, want...) })
 }
 
 // awaitDropped waits until neither TCP nor UDP gets an answer, in both families.
 func awaitDropped(t *testing.T, pod *lab.AttachedPod, to *host) {
 	t.Helper()
-	eventually(t, func() error {
+	box.Await(t, func() error {
 		var tries sync.WaitGroup
 		answered := make([]error, 4)
 		for i := range answered {
@@ -420,36 +418,5 @@ func awaitDropped(t *testing.T, pod *lab.AttachedPod, to *host) {
 		}
 		tries.Wait()
 		return errors.Join(answered...)
-	})
-}
-
-func eventually(t *testing.T, check func() error) {
-	t.Helper()
-	err := check()
-	for end := time.Now().Add(patience); err != nil && time.Now().Before(end); err = check() {
-		time.Sleep(50 * time.Millisecond)
-	}
-	require.NoError(t, err)
-}
-
-func warnings(t *testing.T, n *box.Box) (texts string) {
-	t.Helper()
-	status, err := n.Agent.Status(t.Context())
-	require.NoError(t, err)
-	for _, c := range status.Components {
-		if c.State != gen.StateOk {
-			texts += c.Name + ": " + c.Message + "\n"
-		}
-	}
-	return texts
-}
-
-func awaitWarning(t *testing.T, n *box.Box, part string) {
-	t.Helper()
-	eventually(t, func() error {
-		if all := warnings(t, n); !strings.Contains(all, part) {
-			return fmt.Errorf("no warning of %s says %q:\n%s", n.Record.NodeName, part, all)
-		}
-		return nil
 	})
 }

@@ -79,7 +79,7 @@ func (s *story) play(t *testing.T, steps ...step) {
 		})
 		if !passed {
 			for _, n := range s.Boxes {
-				t.Log(n.Record.NodeName, warnings(t, n), box.Sh(t, n.Node(), "ip rule; nft list table inet weir_egress | grep 'packets [1-9]' || true"))
+				t.Log(n.Record.NodeName, n.Warnings(t), box.Sh(t, n.Node(), "ip rule; nft list table inet weir_egress | grep 'packets [1-9]' || true"))
 			}
 			t.FailNow()
 		}
@@ -159,7 +159,7 @@ func (s *story) othersStay(t *testing.T) {
 	s.sawAlso(t, own(3))
 
 	for _, n := range s.Boxes {
-		require.NotRegexp(t, "egress-|put-back", warnings(t, n))
+		require.NotRegexp(t, "egress-|put-back", n.Warnings(t))
 	}
 }
 
@@ -177,7 +177,7 @@ func (s *story) largeMessagesPass(t *testing.T) {
 			require.NoError(t, echo(dial(t, pod.Netns, "tcp", a, echoPort), 300_000, patience))
 			for _, size := range []int{1400, 1452, 2000} {
 				flow := dial(t, pod.Netns, "udp", a, echoPort)
-				eventually(t, func() error { return echo(flow, size, 300*time.Millisecond) })
+				box.Await(t, func() error { return echo(flow, size, 300*time.Millisecond) })
 			}
 		}
 	}
@@ -257,7 +257,7 @@ func callUntilAnswered(pod *lab.AttachedPod, to *host) error {
 // awaitRules waits until so many pods of a node have their routing rules.
 func (s *story) awaitRules(t *testing.T, n *box.Box, pods int) {
 	t.Helper()
-	eventually(t, func() error {
+	box.Await(t, func() error {
 		if rules := box.Sh(t, n.Node(), "ip -4 rule show pref 90; ip -6 rule show pref 90"); strings.Count(rules, "\n") != 2*pods {
 			return fmt.Errorf("%s has the rules\n%s", n.Record.NodeName, rules)
 		}
@@ -316,7 +316,7 @@ func (s *story) overlaps(t *testing.T) {
 func (s *story) clusterIsSpared(t *testing.T) {
 	all := policy{name: "all", app: "billing", destinations: allCIDRs, excluded: otherCIDRs}
 	s.apply("all", all.as(bankSource))
-	eventually(t, func() error {
+	box.Await(t, func() error {
 		if routes := box.Sh(t, s.n1.Node(), "ip -6 route show table all dev weir_egress"); !strings.Contains(routes, "8000::/1") {
 			return errors.New(routes)
 		}

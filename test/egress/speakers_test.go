@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -90,7 +89,7 @@ func startSpeakerSite(t *testing.T, env *testutils.Env, o options) *speakerSite 
 
 	s.start("operator", s.Node(), box.Binary(t, "weir-operator"), "--kubeconfig="+s.api.Admin,
 		"--load-balancer", "--leader-elect=false", "--webhook-addr=", "--health-addr=")
-	eventually(t, func() error {
+	box.Await(t, func() error {
 		_, err := s.api.Kubectl(bgpObjects, "apply", "--validate=false", "-f", "-")
 		return err
 	})
@@ -126,7 +125,7 @@ func (s *speakerSite) addExits(exits ...*exit) {
 	// A policy that has not arrived yet lets a pod leave as usual.
 	for _, n := range s.Boxes {
 		for _, e := range exits {
-			eventually(s.top, func() error {
+			box.Await(s.top, func() error {
 				if s.gatewayAt(n, e) == "" {
 					return fmt.Errorf("the speaker of %s names no gateway for %s", n.Record.NodeName, e.name)
 				}
@@ -144,8 +143,7 @@ func (s *speakerSite) addExits(exits ...*exit) {
 }
 
 func (s *speakerSite) start(name string, ns lab.Netns, command ...string) {
-	cmd := exec.Command("nsenter", append([]string{"--net=" + string(ns)}, command...)...)
-	s.processes[name] = apiserver.Run(s.top, cmd, filepath.Join(s.dir, name+".log"))
+	s.processes[name] = box.Daemon(s.top, ns, filepath.Join(s.dir, name+".log"), command[0], command[1:]...)
 }
 
 func speakerDir(n *box.Box) string { return filepath.Join(filepath.Dir(n.Socket()), "speaker") }
@@ -191,13 +189,12 @@ func (s *speakerSite) awaitGateway(t *testing.T, e *exit, pod *lab.AttachedPod, 
 }
 
 // waitForGateway is awaitGateway for any goroutine.
-func (s *speakerSite) waitForGateway(e *exit, pod *lab.AttachedPod, gateway *box.Box) (err error) {
-	for limit := time.Now().Add(3 * patience); time.Now().Before(limit); time.Sleep(50 * time.Millisecond) {
-		if err = s.passes(e, pod, gateway); err == nil {
-			return nil
-		}
+func (s *speakerSite) waitForGateway(e *exit, pod *lab.AttachedPod, gateway *box.Box) error {
+	err := box.Poll(3*patience, 50*time.Millisecond, func() error { return s.passes(e, pod, gateway) })
+	if err != nil {
+		return fmt.Errorf("%s of %s by %s: %w", e.name, pod.Name, gateway.Record.NodeName, err)
 	}
-	return fmt.Errorf("%s of %s by %s: %w", e.name, pod.Name, gateway.Record.NodeName, err)
+	return nil
 }
 
 // passes gives up soon, so that its caller can measure the time of a failover.

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/test/box"
 )
 
 // chatter is traffic from pods to a host, in both families: an open flow of UDP, and new connections of TCP.
@@ -94,7 +95,7 @@ func (c *chatter) goOn(rounds int64) {
 func (c *chatter) lostNothing(t *testing.T) {
 	t.Helper()
 	c.halt()
-	eventually(t, func() error {
+	box.Await(t, func() error {
 		if sent, answered := c.sent.Load(), c.answered.Load(); answered != sent {
 			return fmt.Errorf("%d of %d datagrams were answered", answered, sent)
 		}
@@ -145,7 +146,7 @@ func awaitEcho(t *testing.T, from lab.Netns, to []netip.Addr, port uint16) {
 	t.Helper()
 	for _, a := range to {
 		for _, network := range []string{"tcp", "udp"} {
-			eventually(t, func() error {
+			box.Await(t, func() error {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
 				c, err := from.Dial(ctx, network, netip.AddrPortFrom(a, port).String())
@@ -162,7 +163,7 @@ func awaitEcho(t *testing.T, from lab.Netns, to []netip.Addr, port uint16) {
 // awaitReset waits until a connection has ended. One that only hangs does not count.
 func awaitReset(t *testing.T, c net.Conn) {
 	t.Helper()
-	eventually(t, func() error {
+	box.Await(t, func() error {
 		if err := echo(c, 1, time.Second); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 			return fmt.Errorf("the connection from %s has not ended: %v", c.LocalAddr(), err)
 		}
@@ -173,7 +174,7 @@ func awaitReset(t *testing.T, c net.Conn) {
 // awaitFlowSource waits until the host sees an open flow of UDP to its sourcePort with an address.
 func awaitFlowSource(t *testing.T, c net.Conn, want netip.Addr) {
 	t.Helper()
-	eventually(t, func() error {
+	box.Await(t, func() error {
 		require.NoError(t, c.SetDeadline(time.Now().Add(200*time.Millisecond)))
 		if _, err := c.Write([]byte{0}); err != nil {
 			return err

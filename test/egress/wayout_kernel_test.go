@@ -68,7 +68,7 @@ func (s *story) vpnCarriesOrDrops(t *testing.T) {
 
 		traffic := startChatter(t, s.other, s.remote, s.onGateway)
 		routes("del")
-		awaitWarning(t, s.n2, "does not lead through tun0")
+		s.n2.AwaitWarning(t, "does not lead through tun0")
 		awaitDropped(t, s.remote, s.other)
 		traffic.stop()
 	}
@@ -93,7 +93,7 @@ func (s *story) secondUplinkCarries(t *testing.T) {
 	t.Log("the gateway's ICMP errors take that way too")
 	for _, a := range s.other.addrs {
 		flow := dial(t, s.remote.Netns, "udp", a, echoPort)
-		eventually(t, func() error { return echo(flow, 1440, 300*time.Millisecond) })
+		box.Await(t, func() error { return echo(flow, 1440, 300*time.Millisecond) })
 	}
 	s.withReversePathFilter(t, func() { s.awaitOtherSees(t, second...) })
 
@@ -111,7 +111,7 @@ func (s *story) addressIsReserved(t *testing.T) {
 	s.apply("other", otherPolicy.as([]netip.Addr{bankSource[0], preferred}))
 	s.awaitOtherSees(t, preferred)
 	awaitSource(t, unselected, s.other, own(2)...)
-	awaitWarning(t, s.n2, "hostNetwork pods leave with it too")
+	s.n2.AwaitWarning(t, "hostNetwork pods leave with it too")
 
 	box.Sh(t, s.n2.Node(), "ip addr del %s/64 dev eth0", preferred)
 	require.NoError(t, s.n2.DelPod(t.Context(), unselected.Key()))
@@ -124,7 +124,7 @@ func (s *story) addressOrderIsIgnored(t *testing.T) {
 	s.awaitOtherSees(t, own(2)...)
 
 	s.moveToEnd(t, own(2)[0])
-	awaitWarning(t, s.n2, "the kernel prefers the address "+bankSource[0].String()) // so the agent has seen the new order
+	s.n2.AwaitWarning(t, "the kernel prefers the address "+bankSource[0].String()) // so the agent has seen the new order
 	s.awaitOtherSees(t, own(2)...)
 
 	s.moveToEnd(t, fixed(2, 0)[0], fixed(2, 1)[0])
@@ -142,7 +142,7 @@ func (s *story) firstAddressIsTheSource(t *testing.T) {
 
 	s.apply("other", otherPolicy.String())
 	s.awaitOtherSees(t, public, own(2)[1])
-	awaitWarning(t, s.n2, warning+" and leaves with "+public.String())
+	s.n2.AwaitWarning(t, warning+" and leaves with "+public.String())
 
 	s.apply("other", otherPolicy.as([]netip.Addr{public, own(2)[1]}))
 	awaitNoWarning(t, s.n2, warning)
@@ -188,7 +188,7 @@ func (s *story) linkLocalStays(t *testing.T) {
 func (s *story) openFamilyIsNamed(t *testing.T) {
 	const warning = "its pods also have IPv6"
 	s.apply("other", policy{name: "other", app: "web", destinations: allCIDRs[:1]}.String())
-	awaitWarning(t, s.n3, warning)
+	s.n3.AwaitWarning(t, warning)
 	s.apply("other", policy{name: "other", app: "web", destinations: allCIDRs}.String())
 	awaitNoWarning(t, s.n3, warning)
 
@@ -226,7 +226,7 @@ func (s *story) exhaustedPortsAreNamed(t *testing.T) {
 			}))
 		}
 	}
-	awaitWarning(t, s.n2, "source ports of "+bankSource[0].String())
+	s.n2.AwaitWarning(t, "source ports of "+bankSource[0].String())
 	s.awaitDrops(t, s.n2, "no-port")
 }
 

@@ -58,7 +58,7 @@ func (s *site) deleteEachObject(t *testing.T) {
 		fmt.Sprintf("wg set %s peer %s remove", name, encryptionOf(t, s.n2).PublicKey): "a peer of the device",
 	} {
 		box.Sh(t, s.n1.Node(), "%s", script)
-		awaitWarning(t, s.n1, warning)
+		s.n1.AwaitWarning(t, warning)
 		rounds(1)
 	}
 	s.allWaysWork(t)
@@ -163,7 +163,7 @@ func (s *site) plaintextIsRefused(t *testing.T) {
 	assert.Equal(t, []string{"outside", "outside"}, s.plaintextThatArrives(t))
 	for _, at := range s.specs[0].Uplink { // the host ports of n1 stay open to other nodes
 		w := way{"own-address", s.n3.Node(), "udp", netip.AddrPortFrom(at, hostPort)}
-		eventually(t, func() error { return w.try(t.Context()) })
+		box.Await(t, func() error { return w.try(t.Context()) })
 	}
 	box.Sh(t, s.n1.Node(), "sysctl -w net.ipv4.conf.all.rp_filter=1")
 	restart(t, s.n1, "--strict-sources=true")

@@ -35,8 +35,8 @@ func TestFaultsOfKeys(t *testing.T) {
 	}
 	step("a node without its Node object is not called encrypted", func(t *testing.T) {
 		s.setNodes(t, s.specs[:2]...)
-		eventually(t, func() error {
-			if out, code := weir(t, s.n3, "encryption", "status"); code != 1 || !regexp.MustCompile(`n1 +closed .* no such object`).MatchString(out) {
+		box.Await(t, func() error {
+			if out, code := s.n3.Weir(t, "encryption", "status"); code != 1 || !regexp.MustCompile(`n1 +closed .* no such object`).MatchString(out) {
 				return fmt.Errorf("it ends with %d:\n%s", code, out)
 			}
 			return nil
@@ -60,7 +60,7 @@ func TestKeysTravelByTheAPIServer(t *testing.T) {
 		require.NoError(t, s.StopAPI(false))
 		powerOff(t, s.n3, s.c, false)
 		require.NoError(t, s.n3.StartAgent())
-		eventually(t, func() error {
+		box.Await(t, func() error {
 			if routes := box.Sh(t, s.n3.Node(), "ip route; ip -6 route"); !strings.Contains(routes, "unreachable 10.77.0.0/16") || !strings.Contains(routes, "unreachable fd00:77::/32") {
 				return fmt.Errorf("n3 has:\n%s", routes)
 			}
@@ -76,7 +76,7 @@ func (s *site) reaches(t *testing.T, third bool) {
 	t.Helper()
 	for _, w := range s.ways() {
 		if strings.HasPrefix(w.name, "direct-udp") || strings.HasPrefix(w.name, "third-udp") && third {
-			eventually(t, func() error { return w.try(t.Context()) })
+			box.Await(t, func() error { return w.try(t.Context()) })
 		} else if w.name == "third-udp4" {
 			assert.Error(t, w.try(t.Context()))
 		}
@@ -100,7 +100,7 @@ func (s *site) wrongRecords(t *testing.T) {
 		if c.text == "" {
 			require.NoError(t, os.Remove(file))
 		}
-		awaitWarning(t, s.n1, "cannot be encrypted: n3 ("+c.problem)
+		s.n1.AwaitWarning(t, "cannot be encrypted: n3 ("+c.problem)
 		assert.Contains(t, mustWhy(t, s.n1, "t/a", "t/c:7000"), "path: no packet passes")
 		s.reaches(t, false)
 	}
@@ -124,7 +124,7 @@ func (s *site) lostKeys(t *testing.T) {
 		assert.Contains(t, peers, key+"\t198.19.0.3/32 fd00:198:19::3/128")
 		assert.NotContains(t, peers, former)
 	}
-	awaitWarning(t, s.n3, "private-keys.json")
+	s.n3.AwaitWarning(t, "private-keys.json")
 }
 
 // awayDuringRotations misses one, and then two, after which the new key needs the device of the former.
@@ -132,9 +132,9 @@ func (s *site) awayDuringRotations(t *testing.T) {
 	for missed := 1; missed <= 2; missed++ {
 		require.NoError(t, s.n3.KillAgent())
 		for range missed {
-			eventually(t, func() error { _, err := s.n1.Agent.RotateKeys(t.Context()); return err })
+			box.Await(t, func() error { _, err := s.n1.Agent.RotateKeys(t.Context()); return err })
 		}
-		awaitWarning(t, s.n1, "which this node has retired")
+		s.n1.AwaitWarning(t, "which this node has retired")
 		s.reaches(t, false)
 		require.NoError(t, s.n3.StartReady(box.WaitReady))
 		awaitEncrypted(t, s.Boxes...)
@@ -150,11 +150,11 @@ func (s *site) blockedPort(t *testing.T) {
 	before := awaitEncrypted(t, s.Boxes...)
 	blockPort(t, s.n3, firstWireGuardPort+before%2)
 	mustWeir(t, s.n1, "encryption", "rotate")
-	awaitWarning(t, s.n1, "is stuck, because there is no handshake by the new key with n3") // the grace is over
-	out, code := weir(t, s.n1, "encryption", "rotate")
+	s.n1.AwaitWarning(t, "is stuck, because there is no handshake by the new key with n3") // the grace is over
+	out, code := s.n1.Weir(t, "encryption", "rotate")
 	assert.NotZero(t, code)
 	assert.Contains(t, out, "has not ended")
-	out, code = weir(t, s.n1, "encryption", "status")
+	out, code = s.n1.Weir(t, "encryption", "status")
 	assert.Equal(t, 1, code)
 	assert.Contains(t, out, "allow the UDP port")
 	s.reaches(t, true)
@@ -167,7 +167,7 @@ func (s *site) deadPath(t *testing.T) {
 	for range 4 {
 		s.reaches(t, false)
 	}
-	awaitWarning(t, s.n1, "cannot be encrypted: n3 (there is no answer from 198.19.0.3:")
+	s.n1.AwaitWarning(t, "cannot be encrypted: n3 (there is no answer from 198.19.0.3:")
 	box.Sh(t, s.n3.Node(), "nft delete table inet firewall")
 	awaitEncrypted(t, s.Boxes...)
 }

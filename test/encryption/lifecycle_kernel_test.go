@@ -68,15 +68,15 @@ func (s *site) controlRun(t *testing.T) {
 	}
 	assert.True(t, w.plain["a packet of the tunnel"])
 	assert.Zero(t, w.encrypted)
-	out, code := weir(t, s.n1, "encryption", "status")
+	out, code := s.n1.Weir(t, "encryption", "status")
 	assert.Equal(t, 1, code, out)
 }
 
 func (s *site) switchOn(t *testing.T) {
 	restart(t, s.n1, "--encryption=migrate")
-	awaitWarning(t, s.n1, "packets to 2 of 2 other nodes are not encrypted: n2 (it has published no key)")
+	s.n1.AwaitWarning(t, "packets to 2 of 2 other nodes are not encrypted: n2 (it has published no key)")
 	restart(t, s.n2, "--encryption=migrate")
-	awaitWarning(t, s.n1, "packets to 1 of 2 other nodes are not encrypted: n3")
+	s.n1.AwaitWarning(t, "packets to 1 of 2 other nodes are not encrypted: n3")
 	assert.Contains(t, mustWhy(t, s.n1, "t/a", "t/c:7000"), "path: not encrypted")
 	restart(t, s.n3, "--encryption=migrate")
 	for _, n := range s.Boxes {
@@ -90,7 +90,7 @@ func (s *site) switchOn(t *testing.T) {
 
 // mustWhy ignores the exit code.
 func mustWhy(t *testing.T, n *box.Box, args ...string) string {
-	out, _ := weir(t, n, append([]string{"why"}, args...)...)
+	out, _ := n.Weir(t, append([]string{"why"}, args...)...)
 	require.Contains(t, out, "egress of")
 	return out
 }
@@ -98,7 +98,7 @@ func mustWhy(t *testing.T, n *box.Box, args ...string) string {
 func (s *site) outsideTrafficKeepsToTheStack(t *testing.T) {
 	for _, value := range []string{"shortcut", "bypass"} {
 		restart(t, s.n1, "--outside-traffic="+value)
-		awaitWarning(t, s.n1, "outside-traffic is "+value+", but all packets pass the node's stack, because encryption is on")
+		s.n1.AwaitWarning(t, "outside-traffic is "+value+", but all packets pass the node's stack, because encryption is on")
 		s.allWaysWork(t)
 	}
 	restart(t, s.n1, "--outside-traffic=stack")
@@ -111,18 +111,18 @@ func (s *site) switchOff(t *testing.T) {
 	for _, n := range s.Boxes {
 		restart(t, n, "--encryption=off", "--encryption-grace=3s")
 		if n == s.n1 {
-			awaitWarning(t, s.n2, "n1 (its encryption is off)")
+			s.n2.AwaitWarning(t, "n1 (its encryption is off)")
 		}
 	}
 	for _, n := range s.Boxes {
-		eventually(t, func() error {
+		box.Await(t, func() error {
 			if _, err := os.Stat(filepath.Join(n.Dir(), "data/encryption")); err == nil {
 				return fmt.Errorf("%s keeps its keys: %+v", n.Record.NodeName, encryptionOf(t, n))
 			}
 			return nil
 		})
 		assert.NotRegexp(t, `lookup 88|table 88|plaintext|10\.77\.0\.0/16|weir_wg.* 198\.19`, box.Sh(t, n.Node(), "ip rule; ip -6 rule; ip route show table all; nft list ruleset; ip -brief address"))
-		assert.Empty(t, warnings(t, n))
+		assert.Empty(t, n.Warnings(t))
 	}
 	s.controlRun(t)
 }
@@ -133,14 +133,14 @@ func (s *site) rotations(count int) func(*testing.T) {
 		first, keys := awaitEncrypted(t, s.Boxes...), map[string]bool{}
 		for i := range count {
 			n := s.Boxes[i%len(s.Boxes)]
-			eventually(t, func() error {
+			box.Await(t, func() error {
 				if e := encryptionOf(t, n); e.Generation < first+i {
 					return fmt.Errorf("%+v", e)
 				}
 				_, err := n.Agent.RotateKeys(t.Context())
 				return err
 			})
-			eventually(t, func() error {
+			box.Await(t, func() error {
 				if e := encryptionOf(t, n); e.Rotating || e.Generation < first+i+1 {
 					return fmt.Errorf("%+v", e)
 				}
@@ -178,14 +178,14 @@ func (s *site) storeOutage(stopStore func(wipe bool) error, startStore func() er
 		rounds, stop := s.chatter(t)
 		defer stop()
 		require.NoError(t, stopStore(true))
-		awaitWarning(t, s.n2, "the keys of other nodes cannot be read")
-		out, code := weir(t, s.n2, "encryption", "rotate")
+		s.n2.AwaitWarning(t, "the keys of other nodes cannot be read")
+		out, code := s.n2.Weir(t, "encryption", "rotate")
 		assert.NotZero(t, code, out)
 		require.NoError(t, s.n1.KillAgent())
 		require.NoError(t, s.n1.StartAgent())
 		if s.Record.Kube == nil { // else the start waits for the server
 			require.NoError(t, box.WaitReady(s.n1.Socket()))
-			awaitWarning(t, s.n1, "the known keys stay in force")
+			s.n1.AwaitWarning(t, "the known keys stay in force")
 		}
 		rounds(10)
 		require.NoError(t, startStore())
@@ -201,7 +201,7 @@ func (s *site) firstPackets(t *testing.T) {
 	for _, w := range s.ways() {
 		if w.from == s.a.Netns && strings.HasPrefix(w.name, "direct-udp") {
 			w.from = s.c.Netns
-			eventually(t, func() error { return w.try(t.Context()) })
+			box.Await(t, func() error { return w.try(t.Context()) })
 		}
 	}
 }
@@ -245,7 +245,7 @@ func (s *site) join(t *testing.T) {
 	require.NotContains(t, box.Sh(t, s.n1.Node(), "ip route"), "10.77.3.0")
 	rounds(4)
 	s.setNodes(t, s.specs...)
-	awaitWarning(t, s.n1, "cannot be encrypted: n3")
+	s.n1.AwaitWarning(t, "cannot be encrypted: n3")
 	rounds(4)
 	powerOn(t, s.n3, s.c)
 	s.firstPackets(t)

@@ -23,13 +23,9 @@ func TestAnAgentRefusesSettingsThatWouldCutItOff(t *testing.T) {
 	specs := lab.NodeSpecs(1)
 	specs[0].Uplink = append(specs[0].Uplink, addresses("172.30.0.1")...)
 	(&site{n1: n}).setNodes(t, specs...)
-	run := func(command, flags string) (out []byte, err error) {
+	run := func(command, flags string) (string, error) {
 		args := append(append(strings.Fields(command), n.Record.AgentArgs...), strings.Fields("--encryption=wireguard "+flags)...)
-		err = n.Node().Do(func() (err error) {
-			out, err = exec.CommandContext(t.Context(), n.Record.Agent, args...).CombinedOutput()
-			return err
-		})
-		return out, err
+		return box.OutputIn(n.Node(), exec.CommandContext(t.Context(), n.Record.Agent, args...))
 	}
 	for flags, want := range map[string]string{
 		"--pod-cidrs=198.18.0.0/15": "198.18.0.0/15 contains 198.19.0.0/24 of link eth0",
@@ -38,16 +34,16 @@ func TestAnAgentRefusesSettingsThatWouldCutItOff(t *testing.T) {
 	} {
 		out, err := run("", flags)
 		require.Error(t, err)
-		assert.Contains(t, string(out), want)
+		assert.Contains(t, out, want)
 	}
 	assert.NotRegexp(t, "unreachable 1[79]|lookup 88", box.Sh(t, n.Node(), "ip route; ip rule"))
 
 	out, _ := run("preflight", "")
-	assert.Regexp(t, `ok +WireGuard +(wireguard-go|the kernel) provides it`, string(out))
+	assert.Regexp(t, `ok +WireGuard +(wireguard-go|the kernel) provides it`, out)
 
 	t.Run("an agent that never got a key is undone", func(t *testing.T) {
 		restart(t, n, "--encryption=wireguard", "--public-key-dir=/dev/null/keys")
-		awaitWarning(t, n, "cannot be read from the folder /dev/null/keys")
+		n.AwaitWarning(t, "cannot be read from the folder /dev/null/keys")
 		const routing = "ip rule; ip route show table all"
 		require.Contains(t, box.Sh(t, n.Node(), routing), "unreachable default table 88")
 		restart(t, n, "--encryption=off")

@@ -40,7 +40,7 @@ func TestOneChangedPeerOfAThousandWritesOnePeer(t *testing.T) {
 		publish(name, name)
 	}
 	s.setNodes(t, specs...)
-	eventually(t, func() error {
+	box.Await(t, func() error {
 		if e := encryptionOf(t, n); len(e.Peers) != 1000 || strings.Contains(fmt.Sprint(e.Peers), "closed") {
 			return fmt.Errorf("%d peers; %v", len(e.Peers), e.Problems)
 		}
@@ -52,7 +52,7 @@ func TestOneChangedPeerOfAThousandWritesOnePeer(t *testing.T) {
 	writesOf := func(change func() (shown string)) (counts []string) {
 		require.NoError(t, os.Truncate(n.LogFile(), 0))
 		shown := change()
-		eventually(t, func() error {
+		box.Await(t, func() error {
 			if !strings.Contains(box.Sh(t, n.Node(), "wg show %s allowed-ips", name), shown) || !strings.Contains(n.LogTail(1000), "Wrote WireGuard peers") {
 				return fmt.Errorf("the device lacks %s", shown)
 			}

@@ -112,16 +112,9 @@ func restart(t *testing.T, n *box.Box, flags ...string) {
 	require.NoError(t, n.StartReady(box.WaitReady))
 }
 
-// weir returns the output and the exit code of a command for a node.
-func weir(t *testing.T, n *box.Box, args ...string) (string, int) {
-	cmd := exec.CommandContext(t.Context(), box.Binary(t, "weir"), append([]string{"--socket", n.Socket()}, args...)...)
-	out, _ := cmd.CombinedOutput()
-	return string(out), cmd.ProcessState.ExitCode()
-}
-
 func mustWeir(t *testing.T, n *box.Box, args ...string) string {
 	t.Helper()
-	out, code := weir(t, n, args...)
+	out, code := n.Weir(t, args...)
 	require.Zero(t, code, "weir %v:\n%s", args, out)
 	return out
 }
@@ -133,32 +126,10 @@ func encryptionOf(t *testing.T, n *box.Box) gen.Encryption {
 	return e
 }
 
-func warnings(t *testing.T, n *box.Box) (texts string) {
-	t.Helper()
-	status, err := n.Agent.Status(t.Context())
-	require.NoError(t, err)
-	for _, c := range status.Components {
-		if c.State != gen.StateOk {
-			texts += c.Name + ": " + c.Message + "\n"
-		}
-	}
-	return texts
-}
-
-func awaitWarning(t *testing.T, n *box.Box, part string) {
-	t.Helper()
-	eventually(t, func() error {
-		if all := warnings(t, n); !strings.Contains(all, part) {
-			return fmt.Errorf("no warning of %s says %q:\n%s", n.Record.NodeName, part, all)
-		}
-		return nil
-	})
-}
-
 // awaitEncrypted waits until these nodes have one key each, of one generation, and encrypt all their paths.
 func awaitEncrypted(t *testing.T, nodes ...*box.Box) (generation int) {
 	t.Helper()
-	eventually(t, func() error {
+	box.Await(t, func() error {
 		generation = encryptionOf(t, nodes[0]).Generation
 		for _, n := range nodes {
 			e := encryptionOf(t, n)
@@ -192,13 +163,10 @@ func powerOff(t *testing.T, n *box.Box, pod *lab.AttachedPod, wipe bool) {
 	if !wipe {
 		args = append(args, "--keep-data")
 	}
-	var out []byte
-	require.NoError(t, n.Node().Do(func() (err error) {
-		cmd := exec.CommandContext(t.Context(), n.Record.Agent, args...)
-		cmd.Env = []string{"PATH=" + os.Getenv("PATH")}
-		out, err = cmd.CombinedOutput()
-		return err
-	}), "%s", &out)
+	cmd := exec.CommandContext(t.Context(), n.Record.Agent, args...)
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH")}
+	out, err := box.OutputIn(n.Node(), cmd)
+	require.NoError(t, err, out)
 	require.NotContains(t, box.Sh(t, pod.Netns, "ip link"), "eth0")
 	require.NotRegexp(t, "inet weir|proto 87", box.Sh(t, n.Node(), "ip rule; ip -6 rule; ip route show table all; nft list tables"))
 }

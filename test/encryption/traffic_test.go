@@ -33,15 +33,6 @@ const secret = "topsecret-"
 
 const patience = time.Minute
 
-func eventually(t *testing.T, check func() error) {
-	t.Helper()
-	err := check()
-	for end := time.Now().Add(patience); err != nil && time.Now().Before(end); err = check() {
-		time.Sleep(50 * time.Millisecond)
-	}
-	require.NoError(t, err)
-}
-
 var (
 	secrets     = regexp.MustCompile(secret + `([a-z0-9-]+)`)
 	podPrefixes = []netip.Prefix{netip.MustParsePrefix("10.77.0.0/16"), netip.MustParsePrefix("fd00:77::/32")}
@@ -167,7 +158,7 @@ func (w way) try(ctx context.Context) error {
 func (s *site) allWaysWork(t *testing.T) {
 	t.Helper()
 	for _, w := range s.ways() {
-		eventually(t, func() error { return w.try(t.Context()) })
+		box.Await(t, func() error { return w.try(t.Context()) })
 	}
 }
 
@@ -181,7 +172,7 @@ func (s *site) chatter(t *testing.T) (rounds func(int64), stop func()) {
 	ways := s.ways()
 	for _, w := range ways {
 		var c net.Conn
-		eventually(t, func() (err error) { c, err = w.dial(ctx); return err })
+		box.Await(t, func() (err error) { c, err = w.dial(ctx); return err })
 		conns = append(conns, c)
 	}
 	running.Go(func() {
@@ -290,9 +281,7 @@ func countDatagrams(ctx context.Context, c net.Conn) (sent, echoed int64) {
 		_, _ = c.Write(message[:[]int{1380, 20, 20, 20}[sent%4]])
 		running = wait.Sleep(ctx, gap())
 	}
-	for end := time.Now().Add(5 * time.Second); received.Load() < sent && time.Now().Before(end); {
-		time.Sleep(10 * time.Millisecond)
-	}
+	box.Soon(5*time.Second, 10*time.Millisecond, func() bool { return received.Load() >= sent })
 	return sent, received.Load()
 }
 

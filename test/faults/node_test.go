@@ -235,12 +235,10 @@ func (n *node) perform(op []string, before *world) error {
 
 // loseBoot removes the state that does not outlive a boot.
 func (n *node) loseBoot() error {
-	return n.Node().Do(func() error {
-		ctx, cancel := context.WithTimeout(n.t.Context(), time.Minute)
-		defer cancel()
-		out, err := exec.CommandContext(ctx, n.Record.Agent, append([]string{"cleanup", "--keep-data"}, n.Record.AgentArgs...)...).CombinedOutput()
-		return errIf(err != nil, "cleanup: %w: %s", err, out)
-	})
+	ctx, cancel := context.WithTimeout(n.t.Context(), time.Minute)
+	defer cancel()
+	out, err := box.OutputIn(n.Node(), exec.CommandContext(ctx, n.Record.Agent, append([]string{"cleanup", "--keep-data"}, n.Record.AgentArgs...)...))
+	return errIf(err != nil, "cleanup: %w: %s", err, out)
 }
 
 // add acts as a runtime does: after a failed ADD it calls DEL, and tries a new container.

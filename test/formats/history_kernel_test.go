@@ -5,7 +5,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -15,6 +14,7 @@ import (
 	logspb "go.opentelemetry.io/proto/otlp/logs/v1"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
@@ -76,6 +76,5 @@ func (s *scene) startCollector() (url string, bodies func() []byte) {
 
 // start runs a program on the first node until the test ends.
 func (s *scene) start(words ...string) *apiserver.Process {
-	cmd := exec.Command("nsenter", append([]string{"--net=" + string(s.node.Node())}, words...)...)
-	return apiserver.Run(s.t, cmd, filepath.Join(s.t.TempDir(), "log"))
+	return box.Daemon(s.t, s.node.Node(), filepath.Join(s.t.TempDir(), "log"), words[0], words[1:]...)
 }

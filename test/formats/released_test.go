@@ -58,8 +58,7 @@ func TestSuggestKeepsAReleasedGroupOfNamespaces(t *testing.T) {
 	weir := box.Binary(t, "weir")
 	formats.EachWith(t, "cluster/suggested", func(t *testing.T, f formats.Fixture) {
 		f = f.Sub("cluster")
-		out, err := exec.CommandContext(t.Context(), weir, "policy", "suggest", f.Path("history/saved.jsonl"), "--output-dir", f.Path("suggested")).CombinedOutput()
-		require.NoError(t, err, "%s", out)
+		box.Must(t, exec.CommandContext(t.Context(), weir, "policy", "suggest", f.Path("history/saved.jsonl"), "--output-dir", f.Path("suggested")))
 
 		assert.NoDirExists(t, f.Path("suggested/shop"), "a namespace of the group got its own policies")
 		for _, name := range f.Names("^suggested/") {

@@ -116,8 +116,7 @@ func programs(t *testing.T) string {
 		go build -buildvcs=false -o "$0/weir-speaker" ./cmd/weir-speaker
 		go build -buildvcs=false -o "$0/weir-agent-etcd" ./daemon/etcd`, bin, box.FormerBinaries(t, *release))
 	build.Dir = box.FormerSource(t, *release)
-	out, err := build.CombinedOutput()
-	require.NoError(t, err, "%s", out)
+	box.Must(t, build)
 	return bin
 }
 
@@ -137,8 +136,7 @@ func startScene(t *testing.T, env *testutils.Env, bin string, args ...string) *s
 	t.Setenv("PATH", filepath.Dir(apiserver.Program("kube-apiserver"))+":"+os.Getenv("PATH"))
 
 	args = append([]string{"lab", "up", "--dir", dir, "--bpffs", env.BPFRoot, "--agent-flag=--conntrack-entries=8192"}, args...)
-	out, err := exec.CommandContext(t.Context(), filepath.Join(bin, "weir"), args...).CombinedOutput()
-	require.NoError(t, err, "%s", out)
+	box.Must(t, exec.CommandContext(t.Context(), filepath.Join(bin, "weir"), args...))
 
 	s := &scene{t: t, files: map[string][]byte{}}
 	s.lab, err = lab.Open(dir)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -84,8 +83,8 @@ func TestAnOperatorTakesOverTheReleasedLoadBalancerObjects(t *testing.T) {
 		create("load-balancer/secret.json")
 		create("load-balancer/objects.json")
 
-		words := append([]string{"--net=" + env.Path(), box.Binary(t, "weir-operator"), "--kubeconfig=" + server.Admin}, loadBalancerFlags...)
-		apiserver.Run(t, exec.Command("nsenter", words...), filepath.Join(t.TempDir(), "log"))
+		flags := append([]string{"--kubeconfig=" + server.Admin}, loadBalancerFlags...)
+		box.Daemon(t, env.Path(), filepath.Join(t.TempDir(), "log"), box.Binary(t, "weir-operator"), flags...)
 		server.Apply(`{apiVersion: v1, kind: Service, metadata: {name: web}, spec: {type: LoadBalancer, ports: [{port: 80}]}}`)
 		require.EventuallyWithT(t, func(c *assert.CollectT) {
 			assert.Contains(c, string(get("service", "web")), "198.19.0.80", "an address of the released pool")

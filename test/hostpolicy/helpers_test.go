@@ -114,9 +114,8 @@ func echo(size int, conns ...net.Conn) error {
 
 // run returns the output of a command in a namespace, whatever its exit code is.
 func run(ns lab.Netns, command ...string) string {
-	var out []byte
-	err := ns.Do(func() (err error) { out, err = exec.Command(command[0], command[1:]...).CombinedOutput(); return err })
-	return fmt.Sprint(string(out), err)
+	out, err := box.OutputIn(ns, exec.Command(command[0], command[1:]...))
+	return fmt.Sprint(out, err)
 }
 
 func weir(t *testing.T, b *box.Box, args ...string) string {

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -51,11 +50,7 @@ func needs() []testutils.Need {
 
 func eventually(t testing.TB, check func() error) {
 	t.Helper()
-	err := check()
-	for end := time.Now().Add(patience); err != nil && time.Now().Before(end); err = check() {
-		time.Sleep(100 * time.Millisecond)
-	}
-	require.NoError(t, err)
+	require.NoError(t, box.Poll(patience, 100*time.Millisecond, check))
 }
 
 type options struct {
@@ -193,9 +188,8 @@ func (c *cluster) awaitServed(path string) {
 }
 
 func (c *cluster) startOperator() {
-	cmd := exec.Command("nsenter", "--net="+string(c.nodes[0].Node()), box.Binary(c.t, "weir-operator"),
+	c.operator = box.Daemon(c.t, c.nodes[0].Node(), c.operatorLog, box.Binary(c.t, "weir-operator"),
 		"--kubeconfig="+c.api.Admin, "--own-kinds", "--leader-elect=false", "--webhook-addr=", "--health-addr=")
-	c.operator = apiserver.Run(c.t, cmd, c.operatorLog)
 }
 
 func (c *cluster) stopOperator() { c.operator.Kill() }
@@ -255,7 +249,7 @@ func (m *mesh) writeKubeconfig() {
 
 // weir runs a command where it reaches all API servers, and returns both of its outputs.
 func (m *mesh) weir(args ...string) (string, error) {
-	cmd := exec.CommandContext(m.t.Context(), "nsenter", append([]string{"--net=" + string(m.Node()), box.Binary(m.t, "weir")}, args...)...)
+	cmd := box.CommandIn(m.t.Context(), m.Node(), box.Binary(m.t, "weir"), args...)
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+m.kubeconfig)
 	out, err := cmd.CombinedOutput()
 	return string(out), err

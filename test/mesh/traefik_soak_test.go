@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -31,9 +30,8 @@ func TestTraefikUsesAStandbyBackendOnlyAfterItsPromotion(t *testing.T) {
 	node := east.nodes[0].Node()
 	east.apply(`{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: front, namespace: shop},
   spec: {defaultBackend: {service: {name: front, port: {name: tcp}}}}}`)
-	traefik := exec.Command("nsenter", "--net="+string(node), "env", "-i", "KUBECONFIG="+east.api.Admin, apiserver.Program("traefik"),
+	box.Daemon(t, node, filepath.Join(t.TempDir(), "traefik.log"), "env", "-i", "KUBECONFIG="+east.api.Admin, apiserver.Program("traefik"),
 		"--entrypoints.web.address=127.0.0.1:8099", "--providers.kubernetesingress", "--global.checknewversion=false", "--global.sendanonymoususage=false")
-	apiserver.Run(t, traefik, filepath.Join(t.TempDir(), "traefik.log"))
 
 	awaitAnswers := func(want string) {
 		t.Helper()

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -125,9 +124,7 @@ func (k *kubeSite) await(what string, ok func(gen.Service) bool) {
 
 func (k *kubeSite) until(what string, ok func() bool) {
 	k.Helper()
-	for end := time.Now().Add(2 * patience); !ok(); time.Sleep(20 * time.Millisecond) {
-		require.True(k, time.Now().Before(end), "waiting in vain: %s", what)
-	}
+	require.True(k, box.Soon(2*patience, 20*time.Millisecond, ok), "waiting in vain: %s", what)
 }
 
 // create replaces the present Service by one with another name and other cluster IPs.
@@ -304,8 +301,8 @@ func (k *kubeSite) nodeHealth() {
 
 func (k *kubeSite) healthWithoutAgent() {
 	k.create("externalTrafficPolicy: Local, healthCheckNodePort: 30081", k.near.addrs)
-	apiserver.Run(k, exec.Command("nsenter", "--net="+string(k.n1.ns), box.Binary(k, "weir-proxy"), "--health-checks="+filepath.Join(k.node.Dir(), "run/state/outside/health-checks.json")),
-		filepath.Join(k.TempDir(), "log"))
+	box.Daemon(k, k.n1.ns, filepath.Join(k.TempDir(), "log"), box.Binary(k, "weir-proxy"),
+		"--health-checks="+filepath.Join(k.node.Dir(), "run/state/outside/health-checks.json"))
 	k.until("both processes listen on both ports", func() bool {
 		return strings.Count(box.Sh(k, k.n1.ns, "ss -Htln sport = :30081 or sport = :10256"), "LISTEN") == 4
 	})

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -42,7 +41,7 @@ func TestBIRD(t *testing.T) {
 	s.startBGP()
 	clients, n1 := ways(s.client, balancer, servicePort), s.Boxes[0]
 	events := filepath.Join(t.TempDir(), "routes")
-	apiserver.Run(t, commandIn(s.n1.ns, "ip", "monitor", "route"), events)
+	box.Daemon(t, s.n1.ns, events, "ip", "monitor", "route")
 	withdrawals := func() int {
 		text, err := os.ReadFile(events)
 		require.NoError(s, err)
@@ -115,14 +114,10 @@ func announceFlag(t *testing.T) string {
 	return fmt.Sprint("--announce-table=", values.Agent.Settings["announce-table"])
 }
 
-func commandIn(ns lab.Netns, command ...string) *exec.Cmd {
-	return exec.Command("nsenter", append([]string{"--net=" + string(ns)}, command...)...)
-}
-
 // daemon runs a program until the test ends, and shows its log after a failure.
 func (s *site) daemon(ns lab.Netns, program string, args ...string) {
 	t, log := s.T, filepath.Join(s.TempDir(), program+".log")
-	apiserver.Run(t, commandIn(ns, append([]string{apiserver.Program(program)}, args...)...), log)
+	box.Daemon(t, ns, log, apiserver.Program(program), args...)
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(apiserver.Tail(log))

@@ -143,8 +143,7 @@ func TestEdgeUpgradeOfSpeakers(t *testing.T) {
 	released := filepath.Join(t.TempDir(), "weir-speaker")
 	build := exec.CommandContext(t.Context(), "go", "build", testmode.FormerBuildFlag, "-buildvcs=false", "-o", released, "./cmd/weir-speaker")
 	build.Dir = box.FormerSource(t, releases[len(releases)-1])
-	out, err := build.CombinedOutput()
-	require.NoError(t, err, "%s", out)
+	box.Must(t, build)
 
 	k := startLinkedSite(t, testutils.Kernel(t, needsOfSpeakers()...))
 	for node := range k.nodes {

@@ -95,7 +95,7 @@ func (k *speakerSite) run(name string, ns lab.Netns, command ...string) {
 	if former := k.processes[name]; former != nil {
 		former.Kill()
 	}
-	k.processes[name] = apiserver.Run(k.top, commandIn(ns, command...), filepath.Join(k.dir, name+".log"))
+	k.processes[name] = box.Daemon(k.top, ns, filepath.Join(k.dir, name+".log"), command[0], command[1:]...)
 }
 
 func (k *speakerSite) terminate(name string) {

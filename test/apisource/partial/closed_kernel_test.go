@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -119,8 +118,8 @@ func (n node) ready() string {
 
 // weir returns the output of the CLI as one line, whatever its exit code is.
 func (n node) weir(args ...string) string {
-	out, _ := exec.CommandContext(n.t.Context(), box.Binary(n.t, "weir"), append(args, "--socket", n.Socket())...).CombinedOutput()
-	return strings.Join(strings.Fields(string(out)), " ")
+	out, _ := n.Weir(n.t, args...)
+	return strings.Join(strings.Fields(out), " ")
 }
 
 func (n node) await(part string, get func() string) {
