@@ -6,6 +6,8 @@
 // Start builds a lab that the test's end takes down again, and fails the test if
 // something is left over. StartCluster does the same with several nodes.
 //
+// The ways to wait (wait.go) and to run a program (commands.go) also serve tests without a box.
+//
 // # Neighbours
 //
 // The tests in test/node and test/cluster use it; it uses cli/lab, cli/probe and pkg/client.
