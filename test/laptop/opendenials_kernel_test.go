@@ -17,6 +17,7 @@ import (
 func TestADenialIsOpenWhileTheNextCallWouldFail(t *testing.T) {
 	s := newEnforced(t, testutils.Kernel(t, apiserver.Needs()...))
 
+	t.Run("the whole answers are the recorded ones", s.wholeAnswers)
 	t.Run("a later success closes the denials of a name and of its bare address", s.successCloses)
 	t.Run("a head does not stand in for its replaced worker", s.rolesStayApart)
 	t.Run("a deleted Job with a generated name is gone", s.generatedJobGoes)
