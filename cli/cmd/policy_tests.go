@@ -73,7 +73,7 @@ func (a *app) policyTest() *cobra.Command {
 			"outside: [{name: visitor, addresses: [203.0.113.99]}]\n" +
 			"expect:\n" +
 			"  - {from: shop/frontend, to: shop/api, port: http, verdict: allow}\n" +
-			"  - {from: [lab/probe, visitor], to: shop/db, port: [5432, 7946/UDP], verdict: deny, rule: NetworkPolicy shop/db}\n\n" +
+			"  - {from: [lab/probe, visitor], to: shop/db, port: [5432, 7946/UDP], verdict: deny,\n     rule: NetworkPolicy shop/db}\n\n" +
 			"from and to take the same names as \"weir policy explain\". For a Service, an Ingress, a CIDR or world the expectation must\n" +
 			"hold for every backend and every address, so a mixed answer always fails.\n" +
 			"rule is optional: it names the policy that must decide at one of the two ends, as KIND NAMESPACE/NAME, or one of its rules,\n" +
