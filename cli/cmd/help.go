@@ -90,6 +90,9 @@ func wrapExamples(examples string, width int) string {
 	var text strings.Builder
 	for line := range strings.SplitSeq(strings.TrimRight(examples, "\n"), "\n") {
 		if command, comment, found := strings.Cut(line, " # "); found && len(line) > width {
+			if text.Len() > 0 {
+				text.WriteString("\n") // or the comment would seem to belong to the example above
+			}
 			text.WriteString(beside("  # ", "  # ", comment, width))
 			line = strings.TrimRight(command, " ")
 		}
@@ -178,13 +181,14 @@ func flagSections(c *cobra.Command, width int) (sections []string) {
 	slices.Sort(subjects)
 	slices.SortStableFunc(subjects, func(x, y string) int { return rank[x] - rank[y] })
 
+	const noBreak = "\u00a0" // keeps a default on one line
 	for _, heading := range subjects {
 		section := heading + ":\n"
 		for line := range strings.Lines(groups[heading].FlagUsages()) {
 			name, text, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "\t")
-			section += helpEntry(name, text, width)
+			section += helpEntry(name, strings.ReplaceAll(text, "(default ", "(default"+noBreak), width)
 		}
-		sections = append(sections, section)
+		sections = append(sections, strings.ReplaceAll(section, noBreak, " "))
 	}
 	return sections
 }

@@ -1,6 +1,7 @@
 package cmd
 
 import (
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -41,6 +42,54 @@ func helpSections(t *testing.T, command string) (headings []string, texts map[st
 		texts[section[1]] = section[2]
 	}
 	return headings, texts
+}
+
+// allHelps returns the help of every command and topic, as a pipe gets it.
+func allHelps(t *testing.T, c *cobra.Command) map[*cobra.Command]string {
+	code, help, errOut := runWeir(t, append([]string{"help"}, strings.Fields(c.CommandPath())[1:]...)...)
+	require.Equal(t, exitOK, code, errOut)
+
+	helps := map[*cobra.Command]string{c: help}
+	for _, sub := range c.Commands() {
+		maps.Copy(helps, allHelps(t, sub))
+	}
+	return helps
+}
+
+func TestEachHelpBeginsWithItsSummaryAndFits100Columns(t *testing.T) {
+	helps := allHelps(t, Root())
+	require.Greater(t, len(helps), 77)
+
+	for c, help := range helps {
+		summary, _, _ := strings.Cut(help, "\n\n")
+		assert.Equal(t, strings.ToLower(c.Short)+".", strings.ToLower(strings.ReplaceAll(summary, "\n", " ")), c.CommandPath())
+		assert.Empty(t, regexp.MustCompile(`.{101,}`).FindAllString(help, -1), c.CommandPath())
+	}
+}
+
+func TestTheHelpFitsANarrowTerminal(t *testing.T) {
+	var help strings.Builder
+	root := (&app{width: 60}).root()
+	root.SetOut(&help)
+	root.SetArgs([]string{"observe", "--help"})
+	require.NoError(t, root.Execute())
+
+	for line := range strings.SplitSeq(help.String(), "\n") {
+		assert.LessOrEqual(t, len(line), 60, line)
+	}
+	require.Contains(t, help.String(), "      --from END\n          the source is this END")
+}
+
+func TestAWrappedExampleIsTheSameCommand(t *testing.T) {
+	const example = `  weir policy explain -f examples/api web api http --http 'GET /a long path'   # denied by the proxy, which ends with exit code 1`
+	const want = `  # denied by the proxy, which ends with
+  # exit code 1
+  weir policy explain -f examples/api \
+    web api http --http \
+    'GET /a long path'
+`
+	require.Equal(t, want, wrapExamples(example, 40))
+	require.Equal(t, example+"\n", wrapExamples(example, len(example)))
 }
 
 func TestTheHelpGroupsCommandsAndFlagsBySubject(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -72,7 +73,7 @@ func write(b *bytes.Buffer, c *cobra.Command, said map[string]*cobra.Command) {
 	}
 }
 
-// writeDetails adds the long text of a command, with links in place of the long paragraphs that were printed before.
+// writeDetails adds the long text of a command, and of a long paragraph that was printed before only its first sentence and a link.
 func writeDetails(b *bytes.Buffer, c *cobra.Command, said map[string]*cobra.Command) {
 	if c.Long == "" {
 		return
@@ -81,13 +82,14 @@ func writeDetails(b *bytes.Buffer, c *cobra.Command, said map[string]*cobra.Comm
 	paragraphs := strings.Split(strings.Trim(c.Long, "\n"), "\n\n")
 	for i, p := range paragraphs {
 		if first := said[p]; first != nil {
-			paragraphs[i] = fmt.Sprintf("The general notes of [%s](%s) apply here too.", first.CommandPath(), anchor(first))
-		} else if len(p) > longParagraph {
+			sentence, _, _ := strings.Cut(p, ". ")
+			paragraphs[i] = fmt.Sprintf("%s ([more](%s)).", sentence, anchor(first))
+		} else if len(p) > longParagraph && strings.Contains(p, ". ") {
 			said[p] = c
 		}
 	}
 
-	details := prose(strings.Join(slices.Compact(paragraphs), "\n\n"))
+	details := prose(strings.Join(paragraphs, "\n\n"))
 	b.WriteString("\n" + strings.ReplaceAll(details, `"weir help input"`, "[weir help input](#weir-help-input)"))
 }
 
@@ -97,7 +99,7 @@ func writeExamples(b *bytes.Buffer, examples string) {
 	blocks := map[string]string{}
 	for line := range strings.Lines(examples) {
 		test := run
-		if strings.Contains(line, "(needs a cluster)") || strings.Contains(line, "(until interrupted)") {
+		if cannotRun.MatchString(line) {
 			test = parsed
 		}
 		blocks[test] += strings.TrimSuffix(strings.TrimPrefix(line, "  "), "\n") + "\n"
@@ -110,8 +112,11 @@ func writeExamples(b *bytes.Buffer, examples string) {
 	}
 }
 
+// cannotRun matches the examples that cannot run in that lab, among them those that start a lab of their own.
+var cannotRun = regexp.MustCompile(`\((needs a cluster|needs root|until interrupted)\)`)
+
 // longParagraph is the length, in bytes, above which a link is better than a repetition.
-const longParagraph = 250
+const longParagraph = 200
 
 // title is what a user types to run a command, or to read a topic of the help.
 func title(c *cobra.Command) string {
