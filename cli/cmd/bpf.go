@@ -39,13 +39,15 @@ func (a *app) bpf() *cobra.Command {
 		}}
 	}
 	policy := &cobra.Command{Use: "policy ID", Short: "dump the policy map of an endpoint, each entry with its rule", Args: exactArgs(1),
-		Long: endpointIDHelp + "\nJUDGED counts the packets that an entry decided. PACKETS and BYTES count the traffic of all flows that the entry's rule\nallowed; the agent keeps these counts.",
+		Long: endpointIDHelp + "\n\n" +
+			"The column JUDGED counts the packets that an entry decided. " +
+			"PACKETS and BYTES are the agent's counts of all traffic that the entry's rule allowed.",
 		RunE: func(c *cobra.Command, args []string) error { return a.bpfPolicy(c, o, args[0]) }}
-	g := group("bpf", "dump the maps in the kernel (root)", policy,
-		use("ct", "dump the connections, each with its initiator as the source", a.bpfCT),
-		use("ipcache", "dump prefixes with identities", a.bpfIPCache),
+	g := group("bpf", "dump the BPF maps in the kernel (needs root)", policy,
+		use("ct", "dump the tracked connections, each with its client as the source", a.bpfCT),
+		use("ipcache", "dump the address ranges with their identities", a.bpfIPCache),
 		use("metrics", "dump the packet counters: passed, dropped by reason, and lost events", a.bpfMetrics),
-		use("endpoint", "dump endpoints by address with their policy slots", a.bpfEndpoint))
+		use("endpoint", "dump the endpoints by address, with their policy slots", a.bpfEndpoint))
 	g.PersistentFlags().StringVar(&o.root, "bpf-root", "", "the agent's directory on a bpffs (default: ask the agent)")
 	return g
 }

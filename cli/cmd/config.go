@@ -11,8 +11,9 @@ func (a *app) config() *cobra.Command {
 	return group("config", "read and change the settings of the running agent",
 		&cobra.Command{Use: "list", Short: "print all settings in force", Args: exactArgs(0), RunE: a.configList},
 		&cobra.Command{Use: "set NAME VALUE", Short: "change deny-response or service-cidrs without a restart", Args: exactArgs(2), RunE: a.configSet,
-			Long: "The change applies within a moment. It outlives restarts and reboots, until the agent is started with another value\n" +
-				"for this setting. Separate the items of a list by commas."})
+			Example: "  weir config set deny-response reject --live --node worker-1   # (needs a cluster)",
+			Long: "The change applies within a moment. It survives restarts and reboots, " +
+				"until the agent is started with another value for this setting. If VALUE is a list, separate its items with commas."})
 }
 
 func (a *app) configList(c *cobra.Command, _ []string) error {

@@ -22,12 +22,14 @@ import (
 func (a *app) labDemo(o *labOptions) *cobra.Command {
 	var expected, denied, allowed string
 	var page bool
-	c := &cobra.Command{Use: "demo FOLDER", Args: exactArgs(1),
-		Short: "compare the folder's truth table, from real packets, with the expected one",
-		Long: "Starts a lab of the folder, sends packets for the whole matrix, prints the table and the one in FOLDER/lab/expected.txt,\n" +
-			"sends the HTTP requests and DNS queries of FOLDER/lab/requests.txt if that file exists,\n" +
-			"and explains a denied and an allowed connection. Then it sends the packets again in a second lab without enforcement,\n" +
-			"where everything must pass. Both labs are removed at the end. Exit code 1 if a result differs or something is left over.",
+	c := &cobra.Command{Use: "demo DIR", Args: exactArgs(1),
+		Short: "send real packets in a temporary lab, and compare the verdicts with the expected ones",
+		Long: "The command starts a lab of DIR and probes it, as weir lab probe does. " +
+			"It prints the resulting table and the one in DIR/lab/expected.txt. If DIR/lab/requests.txt exists, " +
+			"it sends those HTTP requests and DNS queries too. It also explains one denied and one allowed connection.\n\n" +
+			"It then sends the packets again in a second lab without enforcement, where everything must pass. " +
+			"Both labs are removed at the end.\n\n" +
+			"The exit code is 1 if a result differs or something is left over.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if expected == "" {
 				expected = filepath.Join(args[0], "lab", "expected.txt")
@@ -38,12 +40,12 @@ func (a *app) labDemo(o *labOptions) *cobra.Command {
 			}
 			return a.runDemo(c.Context(), o, args[0], expected, [][2]string{{"denied", denied}, {"allowed", allowed}})
 		}}
-	c.Flags().StringVar(&expected, "expected", "", "file with the expected table (default FOLDER/lab/expected.txt)")
-	c.Flags().StringVar(&denied, "denied", "ops/scanner shop/api:http", "a denied connection to explain, \"SRC DST:PORT\"")
+	c.Flags().StringVar(&expected, "expected", "", "file with the expected table (default DIR/lab/expected.txt)")
+	c.Flags().StringVar(&denied, "denied", "ops/scanner shop/api:http", "a denied connection to explain, as \"SRC DST:PORT\"")
 	c.Flags().StringVar(&allowed, "allowed", "shop/frontend shop/api:http", "an allowed connection to explain")
 	c.Flags().StringVar(&o.bpffs, "bpffs", "/sys/fs/bpf", "a mounted bpffs")
-	c.Flags().BoolVar(&o.brief, "brief", false, "check the same, but print only one table, and no list of denials")
-	c.Flags().BoolVar(&page, "ui", false, "show the packets in a browser instead, and keep the lab until interrupted")
+	c.Flags().BoolVar(&o.brief, "brief", false, "run all checks, but print only one table and no list of denials")
+	c.Flags().BoolVar(&page, "ui", false, "show the packets in a browser, and keep the lab until interrupted")
 	return c
 }
 

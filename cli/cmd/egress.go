@@ -17,9 +17,9 @@ func (a *app) egress() *cobra.Command {
 		Use:   "list",
 		Short: "list the gateways of egress policies, their addresses, and the dropped packets",
 		Args:  exactArgs(0),
-		Long: "Prints a line for each gateway of each CiliumEgressGatewayPolicy, as this node sees it. GATEWAY is the node to which packets go now,\n" +
-			"and PODS counts the pods of this node that use it. Only a gateway knows the address of its interface, and whether it has the\n" +
-			"egressIP, so ask all nodes with --live. The last lines count the packets that this node has dropped.",
+		Long: "Each line is one gateway of a CiliumEgressGatewayPolicy, as this node sees it. GATEWAY is the node to which packets go now. " +
+			"PODS counts the pods of this node that use it. The last lines count the packets that this node has dropped.\n\n" +
+			"Only a gateway knows the address of its interface and whether it has the egressIP. To see these, ask all nodes with --live.",
 		Example: "  weir egress list\n  weir egress list --live   # (needs a cluster)",
 		RunE: func(c *cobra.Command, _ []string) error {
 			state, err := a.agent().Egress(c.Context())

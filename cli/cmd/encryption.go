@@ -55,9 +55,10 @@ func (a *app) encryptionStatus() *cobra.Command {
 		Use:   "status",
 		Short: "show whether the paths to other nodes are encrypted",
 		Args:  exactArgs(0),
-		Long: "Prints the node's key and a line for each other node; for a cluster, a line for each agent. STATE is encrypted, waiting (for a\n" +
-			"handshake), closed (the nodes share no key) or plain. No packet passes while a path is waiting or closed.\n" +
-			"The exit code is 0 if all paths are encrypted and there is no problem, and else 1.",
+		Long: "The command prints this node's key and a line for each other node. For a cluster, it prints a line for each agent.\n\n" +
+			"STATE is encrypted, plain, waiting (for a handshake) or closed (the nodes share no key). " +
+			"No packet passes while a path is waiting or closed.\n\n" +
+			"The exit code is 0 if all paths are encrypted and there is no problem, and 1 otherwise.",
 		Example: "  weir encryption status --live --wait 1m   # (needs a cluster)",
 		RunE: func(c *cobra.Command, _ []string) error {
 			target, err := a.encryptionTarget(&live)
@@ -91,8 +92,9 @@ func (a *app) encryptionRotate() *cobra.Command {
 		Use:   "rotate",
 		Short: "give all nodes new keys, without losing a packet",
 		Args:  exactArgs(0),
-		Long: "Run it once, for any node; the others follow. Each node keeps its former key until no other uses it, or for the time\n" +
-			"encryption-grace if a node is away. The next rotation is refused until then.",
+		Long: "Run the command once, for any node, and the other nodes follow. Each node keeps its former key until no other node uses it. " +
+			"If a node is away, the others keep the key for as long as the setting encryption-grace says. " +
+			"The next rotation is refused until then.",
 		Example: "  weir encryption rotate --live --wait 5m   # (needs a cluster)",
 		RunE: func(c *cobra.Command, _ []string) error {
 			target, err := a.encryptionTarget(&live)

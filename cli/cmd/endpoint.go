@@ -13,7 +13,7 @@ import (
 	weirtypes "github.com/weirnet/weir/pkg/types"
 )
 
-const endpointIDHelp = "ID is a number, or one of pod-name:NAMESPACE/NAME, container-id:ID, ipv4:ADDRESS, ipv6:ADDRESS."
+const endpointIDHelp = "ID is the number that weir endpoint list shows, or pod-name:NAMESPACE/NAME, container-id:ID, ipv4:ADDRESS or ipv6:ADDRESS."
 
 func (a *app) endpoint() *cobra.Command {
 	var labels, states []string
@@ -27,27 +27,31 @@ func (a *app) endpoint() *cobra.Command {
 		}}
 	list.Example = "  weir endpoint list -l k8s:app=api\n  weir endpoint list --live   # all nodes (needs a cluster)"
 	list.Flags().StringArrayVarP(&labels, "label", "l", nil, "only endpoints with this label, such as k8s:app=web")
-	list.Flags().StringArrayVar(&states, "state", nil, "only endpoints in this state")
-	get := &cobra.Command{Use: "get ID", Short: "show one endpoint", Long: endpointIDHelp, Args: exactArgs(1), RunE: a.endpointGet}
-	log := &cobra.Command{Use: "log ID", Short: "show the endpoint's status log", Long: endpointIDHelp, Args: exactArgs(1), RunE: a.endpointLog}
-	timeline := &cobra.Command{Use: "timeline ID", Short: "show the stations that the endpoint passed, with times", Long: endpointIDHelp, Args: exactArgs(1), RunE: a.endpointTimeline}
+	list.Flags().StringArrayVar(&states, "state", nil, "only endpoints in this state, such as ready")
+	get := &cobra.Command{Use: "get ID", Short: "show one endpoint", Long: endpointIDHelp, Args: exactArgs(1), RunE: a.endpointGet,
+		Example: "  weir endpoint get pod-name:shop/api"}
+	log := &cobra.Command{Use: "log ID", Short: "show the status log of an endpoint", Long: endpointIDHelp, Args: exactArgs(1), RunE: a.endpointLog}
+	timeline := &cobra.Command{Use: "timeline ID", Short: "show the steps of an endpoint's latest setup or update, with their times", Long: endpointIDHelp, Args: exactArgs(1), RunE: a.endpointTimeline}
 	audit := a.endpointSwitch("audit", "let packets pass that an endpoint's policy denies, and report them",
-		"In audit mode, a packet passes even if a rule denies it, and weir monitor prints an event of type audit that names the rule.\nThe mode stays on when the agent restarts, and weir status warns of it.",
+		"In audit mode, a packet passes even if a rule denies it. weir monitor then prints an event of type audit that names the rule. "+
+			"The mode stays on when the agent restarts, and weir status warns of it.",
 		func(on *bool) gen.EndpointSettings { return gen.EndpointSettings{Audit: on} })
+	audit.Example = "  weir endpoint audit pod-name:shop/api on\n  weir endpoint audit pod-name:shop/api off"
 	quiet := a.endpointSwitch("quiet", "report no events for connections that an endpoint's policy allows",
-		"In quiet mode there are no events of type verdict for connections that the endpoint's rules allow. It is meant for pods with\n"+
-			"thousands of short connections. Drops are always reported, and so is the verdict of the other end of a connection.\n"+
-			"weir policy suggest does not know of connections without events. The mode stays on when the agent restarts.",
+		"Quiet mode is meant for pods with thousands of short connections. "+
+			"The connections that the endpoint's rules allow cause no events of type verdict, "+
+			"so weir policy suggest does not learn of them.\n\n"+
+			"Drops are always reported, and so is the verdict at the other end of a connection. The mode stays on when the agent restarts.",
 		func(on *bool) gen.EndpointSettings { return gen.EndpointSettings{Quiet: on} })
 	enforcement := &cobra.Command{Use: "enforcement ID node|default|always|never", Short: "give an endpoint its own mode of policy enforcement", Args: exactArgs(2), RunE: a.endpointEnforcement,
-		Long: endpointIDHelp + "\nThe mode applies to this endpoint only:\n\n" +
+		Long: endpointIDHelp + "\n\nThe modes are:\n\n" +
 			"- default: the endpoint is isolated if a policy selects it\n" +
 			"- always: the endpoint is isolated, even if no policy selects it\n" +
 			"- never: everything is allowed; no rule applies\n" +
 			"- node: the endpoint has the node's mode again (the agent's setting policy-enforcement)\n\n" +
-			"Open connections are judged again. The mode stays when the agent restarts. weir status warns if it allows more than the\n" +
-			"node's mode."}
-	return group("endpoint", "show endpoints and change their settings", list, get, log, timeline, audit, quiet, enforcement)
+			"Open connections are checked again. The mode stays when the agent restarts. " +
+			"weir status warns if it allows more than the node's mode."}
+	return group("endpoint", "show the pods that an agent manages (endpoints), and change their settings", list, get, log, timeline, audit, quiet, enforcement)
 }
 
 func (a *app) endpointList(c *cobra.Command, labels []string, wanted []gen.EndpointState) error {
@@ -70,7 +74,7 @@ func (a *app) endpointList(c *cobra.Command, labels []string, wanted []gen.Endpo
 
 // endpointSwitch is the command that turns a setting of an endpoint on or off.
 func (a *app) endpointSwitch(name, short, long string, ask func(on *bool) gen.EndpointSettings) *cobra.Command {
-	return &cobra.Command{Use: name + " ID on|off", Short: short, Long: endpointIDHelp + "\n" + long, Args: exactArgs(2),
+	return &cobra.Command{Use: name + " ID on|off", Short: short, Long: endpointIDHelp + "\n\n" + long, Args: exactArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {
 			on := args[1] == "on"
 			if !on && args[1] != "off" {

@@ -11,9 +11,11 @@ import (
 )
 
 func (a *app) fqdn() *cobra.Command {
-	const columns = "TTL is the server's. An address stays for at least dns-min-ttl after its answer or its last use, so EXPIRES may be later; open connections outlive it.\n" +
-		"With next-lookup, it stays until its pod asks for the name again.\n" +
-		"SELECTORS match this or another name of the address. SERVER gave the answer to the pod ASKED-BY."
+	const columns = "TTL is the lifetime that the DNS server gave. EXPIRES may be later, " +
+		"because an address stays for at least dns-min-ttl after its answer or its last use. If EXPIRES is next-lookup, " +
+		"the address stays until its pod looks the name up again. Open connections continue after it expires.\n\n" +
+		"SELECTORS are the names and patterns of toFQDNs that match any name of the address. SERVER is the DNS server that answered, " +
+		"and ASKED-BY is the pod that asked."
 	list := &cobra.Command{Use: "list", Short: "list the names and patterns of toFQDNs, with the number of their addresses", Args: exactArgs(0),
 		RunE: func(c *cobra.Command, _ []string) error {
 			names, err := a.agent().FQDNs(c.Context(), "")
@@ -23,11 +25,11 @@ func (a *app) fqdn() *cobra.Command {
 			return a.show(names.Selectors, func() error { return a.printNameSelectors(names.Selectors) })
 		}}
 	get := &cobra.Command{Use: "get NAME|PATTERN|ADDRESS", Short: "show the addresses of a name, or the names of an address", Args: exactArgs(1),
-		Long: columns + " Exit code 1 if nothing is known.", RunE: a.showNames}
+		Long: columns + "\n\nThe exit code is 1 if nothing is known.", RunE: a.showNames}
 	cache := &cobra.Command{Use: "cache", Short: "list all addresses that the DNS proxy has learned", Args: exactArgs(0), Long: columns, RunE: a.showNames}
-	clean := &cobra.Command{Use: "clean [NAME|PATTERN]", Short: "forget the DNS answers for a name, or all", Args: atMostArgs(1), RunE: a.cleanNames,
-		Long: "Their addresses accept no new connection until a pod looks the name up again, unless they have another allowed name.\n" +
-			"Open connections go on. Restart the clients that resolve only once."}
+	clean := &cobra.Command{Use: "clean [NAME|PATTERN]", Short: "forget the DNS answers for one name, or for all", Args: atMostArgs(1), RunE: a.cleanNames,
+		Long: "New connections to a forgotten name are denied until a pod looks it up again, unless its address also has another allowed name. " +
+			"Open connections continue. Restart the clients that look a name up only once."}
 	return group("fqdn", "show the DNS names of policies and their addresses", list, get, cache, clean)
 }
 

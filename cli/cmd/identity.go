@@ -22,6 +22,7 @@ func (a *app) identity() *cobra.Command {
 		}}
 	list.Flags().StringArrayVarP(&labels, "label", "l", nil, "only identities with this label, such as k8s:app=web")
 	get := &cobra.Command{Use: "get ID", Short: "show one identity", Args: exactArgs(1),
+		Long: "ID is a number, or a reserved name such as host or world.",
 		RunE: func(c *cobra.Command, args []string) error {
 			id, err := identity.Parse(args[0])
 			if err != nil {
@@ -34,7 +35,7 @@ func (a *app) identity() *cobra.Command {
 			}
 			return a.identities([]gen.Identity{one})
 		}}
-	return group("identity", "show identities", list, get)
+	return group("identity", "show identities, the numbers that stand for sets of labels", list, get)
 }
 
 func (a *app) identities(ids []gen.Identity) error {
@@ -50,7 +51,7 @@ func (a *app) identities(ids []gen.Identity) error {
 func (a *app) ip() *cobra.Command {
 	var addr string
 	var id uint32
-	list := &cobra.Command{Use: "list", Short: "list prefixes with their identities", Args: exactArgs(0),
+	list := &cobra.Command{Use: "list", Short: "list the known address ranges with their identities", Args: exactArgs(0),
 		RunE: func(c *cobra.Command, _ []string) error {
 			agent := a.agent()
 			params := gen.ListIPsParams{}
@@ -77,6 +78,6 @@ func (a *app) ip() *cobra.Command {
 			})
 		}}
 	list.Flags().StringVar(&addr, "address", "", "only the entry that applies to this address")
-	list.Flags().Uint32Var(&id, "identity", 0, "only the prefixes with this identity or prefix identity, by its `NUMBER`")
+	list.Flags().Uint32Var(&id, "identity", 0, "only the ranges whose identity or prefix identity has this `NUMBER`")
 	return group("ip", "list the identities of addresses", list)
 }

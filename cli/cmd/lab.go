@@ -49,14 +49,15 @@ const (
 
 func (a *app) lab() *cobra.Command {
 	o := &labOptions{}
-	up := &cobra.Command{Use: "up FOLDER", Short: "start an agent in a namespace and attach every pod of the folder", Args: exactArgs(1),
-		Long: "FOLDER holds Kubernetes YAML: pods, namespaces, policies. FOLDER/lab/outside.yaml may list outside hosts, which Weir does\n" +
-			"not manage. Pods in the network of the node (hostNetwork) are not attached; the node serves their ports instead. The\n" +
-			"command prints the pods that it left out. Services work if their cluster IPs are in " + labServices + ".\n" +
-			"With --nodes, the nodes n1, n2 ... share one link. A pod goes to the node in its spec.nodeName, or else to the next one in\n" +
-			"turn. Their agents watch a copy of FOLDER, in DIR/source.\n" +
-			"With --peer, a second cluster runs on the same link, in DIR/peers/NAME, and the two are joined. Each has an API server, as\n" +
-			"with --store kube. Policies and identities cross the clusters; Services do not, and only FOLDER gives outside hosts.",
+	up := &cobra.Command{Use: "up DIR", Short: "start a lab: an agent in a network namespace, with the pods of a directory", Args: exactArgs(1),
+		Long: "DIR holds the Kubernetes YAML of pods, namespaces and policies. DIR/lab/outside.yaml may list outside hosts, " +
+			"which Weir does not manage. Services work if their cluster IPs are in " + labServices + ".\n\n" +
+			"Pods with hostNetwork are not attached, and the node serves their ports instead. The command prints the pods that it left out.\n\n" +
+			"With --nodes, the nodes n1, n2 and so on share one link. A pod goes to the node in its spec.nodeName, " +
+			"or else to the next one in turn. The agents watch a copy of DIR, which is source/ below --dir.\n\n" +
+			"With --peer, a second cluster runs on the same link, in peers/NAME below --dir, and the two are joined. Each has an API server, " +
+			"as with --store kube. Policies and identities cross the clusters, but Services do not. " +
+			"Outside hosts come only from the first cluster's DIR.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := o.applyEncryption(c.Flags()); err != nil {
 				return err
@@ -77,28 +78,28 @@ func (a *app) lab() *cobra.Command {
 		}}
 	up.Flags().IntVar(&o.nodes, "nodes", 1, "number of nodes, each with its own agent")
 	up.Flags().StringVar(&o.routing, "routing", "native", "how packets travel between several nodes: native or vxlan")
-	up.Flags().StringVar(&o.encryption, "encryption", "off", "wireguard, migrate or off, as for the agent; it changes the defaults to two nodes and vxlan, and needs wireguard-go if the kernel has no WireGuard")
+	up.Flags().StringVar(&o.encryption, "encryption", "off", "the agents' encryption: wireguard, migrate or off; encryption changes the defaults to two nodes and vxlan, and needs wireguard-go if the kernel has no WireGuard")
 	up.Flags().StringVar(&o.store, "store", "folder", "what the nodes share: folder (only the objects), etcd (also identity numbers and pods; needs the program etcd) or kube (the same in an API server; needs kube-apiserver too)")
-	up.Flags().StringVar(&o.peer, "peer", "", "`NAME=FOLDER` of a second cluster, which is started and joined; needs kube-apiserver and etcd")
-	up.Flags().StringVar(&o.knownAs, "known-as", "", "with --peer, the `NAME` of the first cluster (default: the last part of FOLDER)")
+	up.Flags().StringVar(&o.peer, "peer", "", "start and join a second cluster, given as `NAME=DIR`; needs kube-apiserver and etcd")
+	up.Flags().StringVar(&o.knownAs, "known-as", "", "with --peer, the `NAME` of the first cluster (default: the last part of DIR)")
 	up.Flags().StringVar(&o.enforcement, "policy-enforcement", "default", "which pods are isolated: default (those that a policy selects), always (all) or never (none)")
 	up.Flags().StringVar(&o.binDir, "bin-dir", "", "where weir-agent and weir-cni are (default: beside this binary)")
 	up.Flags().StringVar(&o.bpffs, "bpffs", "/sys/fs/bpf", "a mounted bpffs")
 	up.Flags().StringArrayVar(&o.agentFlags, "agent-flag", nil, "a further flag for the agent, such as --mtu=1400")
-	probe := &cobra.Command{Use: "probe", Short: "send real packets for the whole matrix and print the truth table", Args: exactArgs(0),
-		Long: "Sends real packets from every pod and host to every port that a pod or host declares. In the table, \".\" means allowed,\n" +
-			"I denied at ingress, E denied at egress, B denied at both, \"-\" not probed, and \"?\" no answer and no reason known. The\n" +
-			"rules of the denied cells are listed below the table. Pods also probe each port of a Service (svc:), and the cell\n" +
-			"shows the verdict for the backend that was chosen.\n" +
-			"With several nodes, \"node\" is the node of the pod at the other end. A packet that is denied at egress does not reach\n" +
-			"another node, so that node's agent is asked whether the cell is E or B.",
+	probe := &cobra.Command{Use: "probe", Short: "send real packets between all pods and hosts, and print a table of the verdicts", Args: exactArgs(0),
+		Long: "Every pod and host tries every port that a pod or host declares. Pods also try each port of a Service (svc:), " +
+			"whose cell shows the verdict for the backend that was chosen.\n\n" +
+			"In the table, \".\" means allowed, I denied at ingress, E denied at egress, and B denied at both. \"-\" means not probed, " +
+			"and \"?\" means no answer for an unknown reason. The rules of the denied cells follow the table.\n\n" +
+			"With several nodes, \"node\" is the node of the pod at the other end. " +
+			"A packet that is denied at egress never reaches another node, so the command asks that node's agent whether the cell is E or B.",
 		RunE: func(c *cobra.Command, _ []string) error { return a.labProbe(c.Context(), o) }}
 	probe.Flags().DurationVar(&o.timeout, "timeout", 700*time.Millisecond, "how long one probe waits for its answer")
-	exec := &cobra.Command{Use: "exec [flags] POD -- COMMAND...", DisableFlagsInUseLine: true, Short: "run a command inside a pod's or host's namespace", Args: atLeastArgs(2),
-		Long: "POD is NAMESPACE/NAME, or NAME if it is unique, the name of an outside host, or \"node\" for the node itself. A pod in the\n" +
-			"network of the node (hostNetwork) means the node. All arguments after POD belong to the command. The exit code is that of\n" +
-			"the command, or 128 plus the number of the signal that ended it. Of several nodes, name one (n1, n2 ...); \"node\" is n1.\n" +
-			"A pod of the peer is POD@NAME.",
+	exec := &cobra.Command{Use: "exec [flags] POD -- COMMAND...", DisableFlagsInUseLine: true, Short: "run a command in the network of a pod or host of the lab", Args: atLeastArgs(2),
+		Long: "POD is NAMESPACE/NAME, a NAME that is unique, an outside host, or \"node\" for the node itself. " +
+			"A pod with hostNetwork means its node. Several nodes are called n1, n2 and so on, and \"node\" is n1. " +
+			"For a pod of the peer cluster, write POD@NAME.\n\n" +
+			"All arguments after POD belong to COMMAND. The exit code is that of COMMAND, or 128 plus the number of the signal that ended it.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if args[1] == "--" {
 				args = slices.Delete(args, 1, 2)
@@ -113,16 +114,20 @@ func (a *app) lab() *cobra.Command {
 		}
 		return l.Down(c.Context())
 	}}
-	serve := &cobra.Command{Use: "serve DIR", Hidden: true, Args: exactArgs(1), RunE: func(c *cobra.Command, args []string) error {
+	serve := &cobra.Command{Use: "serve DIR", Short: "serve the ports of a lab's pods", Hidden: true, Args: exactArgs(1), RunE: func(c *cobra.Command, args []string) error {
 		l, err := lab.Open(args[0])
 		if err != nil {
 			return err
 		}
 		return l.Serve(c.Context())
 	}}
-	g := group("lab", "a node in a box: real agent, real plugin, real packets (root)", up, probe, exec, down, serve, a.labDemo(o))
+	g := group("lab", "try policies with a real agent and real packets on this machine (needs root)", up, probe, exec, down, serve, a.labDemo(o))
+	g.Example = "  weir lab up examples/shop              # (needs root)\n" +
+		"  weir lab probe                         # (needs root)\n" +
+		"  weir lab exec ops/console -- ip addr   # (needs root)\n" +
+		"  weir lab down                          # (needs root)"
 	g.AddCommand(labFaults(o)...)
-	g.PersistentFlags().StringVar(&o.dir, "dir", "/run/weir-lab", "directory of the lab; each directory is a lab of its own")
+	g.PersistentFlags().StringVar(&o.dir, "dir", "/run/weir-lab", "directory for the lab's state; give another one for a second lab")
 	return g
 }
 

@@ -79,7 +79,7 @@ func (o *labOptions) meshClusters(ctx context.Context, flags *pflag.FlagSet, fol
 	case err != nil:
 		return clusters, err
 	case peerFolder == "":
-		return clusters, usageError{"give the second cluster as --peer NAME=FOLDER"}
+		return clusters, usageError{"give the second cluster as --peer NAME=DIR"}
 	case peer == clusters[0].name:
 		return clusters, usageError{fmt.Sprintf("both clusters have the name %q; give the first one another with --known-as", peer)}
 	case flags.Changed("store") && o.store != "kube":

@@ -99,7 +99,7 @@ func (a *app) labAgents(l *lab.Lab) {
 		}
 		fmt.Fprintf(a.out, "node %s: %s\n  ask its agent with: weir --socket %s status\n", n.Record.NodeName, or(strings.Join(pods, ", ")), n.Socket())
 	}
-	fmt.Fprintf(a.out, "the agents watch a copy of the folder; change policies there: %s\n", l.Record.SourceDir)
+	fmt.Fprintf(a.out, "the agents watch a copy of the directory; change policies there: %s\n", l.Record.SourceDir)
 }
 
 // labFaults returns the commands that break and repair a running lab.
@@ -114,7 +114,7 @@ func labFaults(o *labOptions) []*cobra.Command {
 		}}
 	}
 	var wipe bool
-	stop := command("stop NODE|etcd|api", "stop the agent of a node, etcd or the API server; the pods and their traffic go on", func(_ context.Context, l *lab.Lab, args []string) error {
+	stop := command("stop NODE|etcd|api", "stop a node's agent, etcd or the API server; the pods and their traffic continue", func(_ context.Context, l *lab.Lab, args []string) error {
 		switch args[0] {
 		case "etcd":
 			return l.StopEtcd(wipe)
@@ -135,9 +135,9 @@ func labFaults(o *labOptions) []*cobra.Command {
 		command("cut NODE NODE", "drop all packets between two nodes", func(ctx context.Context, l *lab.Lab, args []string) error {
 			return l.Cut(ctx, args[0], args[1])
 		}),
-		command("heal", "end all cuts", func(ctx context.Context, l *lab.Lab, _ []string) error { return l.Heal(ctx) }),
+		command("heal", "let packets pass again between all nodes that were cut", func(ctx context.Context, l *lab.Lab, _ []string) error { return l.Heal(ctx) }),
 		stop,
-		command("start NODE|etcd|api", "start the stopped agent of a node, etcd or the API server", func(ctx context.Context, l *lab.Lab, args []string) error {
+		command("start NODE|etcd|api", "start a node's agent, etcd or the API server after it was stopped", func(ctx context.Context, l *lab.Lab, args []string) error {
 			switch args[0] {
 			case "etcd":
 				return l.StartEtcd()

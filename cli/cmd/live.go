@@ -20,8 +20,8 @@ import (
 )
 
 // liveHelp ends the help of the commands that can ask the agents of a cluster.
-const liveHelp = "With --live, as kubectl weir, or on a machine that has a kubeconfig and no agent, the command asks the agents of the\n" +
-	"cluster through its API server; see https://weirnet.github.io/weir/kubectl/#which-cluster"
+const liveHelp = "With --live, the command asks the agents of a cluster through its API server. It also does so when run as kubectl weir, " +
+	"or on a machine with a kubeconfig and no agent. See https://weirnet.github.io/weir/kubectl/#which-cluster"
 
 // nodeFolders exist on a node, also while its agent is down.
 var nodeFolders = []string{filepath.Dir(defaultSocket), "/var/lib/weir"}
@@ -43,9 +43,9 @@ func (l *liveCluster) flags(c *cobra.Command) *cobra.Command {
 	defer groupFlags(fl, clusterFlagGroup)()
 
 	o := &l.options
-	fl.BoolVar(&l.live, "live", false, "use the cluster of the kubeconfig; kubectl's flags imply it")
+	fl.BoolVar(&l.live, "live", false, "use the cluster of the kubeconfig; --kubeconfig, --kube-context and the like imply it")
 	kubeconfigFlags(fl, o)
-	fl.StringVar(&o.User, "user", "", "`NAME` of a user of the kubeconfig")
+	fl.StringVar(&o.User, "user", "", "`NAME` of the kubeconfig's user to use")
 	fl.StringVar(&o.Token, "token", "", "bearer `TOKEN` for the API server")
 	fl.StringVar(&o.As, "as", "", "`USER` to impersonate")
 	fl.StringArrayVar(&o.AsGroups, "as-group", nil, "`GROUP` to impersonate; may be repeated")
@@ -56,7 +56,7 @@ func (l *liveCluster) flags(c *cobra.Command) *cobra.Command {
 func kubeconfigFlags(fl *pflag.FlagSet, o *kubeclient.Options) {
 	defer groupFlags(fl, clusterFlagGroup)()
 	fl.StringVar(&o.Kubeconfig, "kubeconfig", "", "the kubeconfig `FILE` (default: KUBECONFIG, or ~/.kube/config)")
-	fl.StringVar(&o.Context, "kube-context", "", "`NAME` of a context of the kubeconfig (default: the current one)")
+	fl.StringVar(&o.Context, "kube-context", "", "`NAME` of the kubeconfig's context to use (default: the current one)")
 }
 
 // agentFlags adds the flags for reading objects and for asking agents.
@@ -77,7 +77,7 @@ func addContextAlias(c *cobra.Command) {
 	if f := c.Flags().Lookup("kube-context"); f != nil && c.Flags().Lookup("context") == nil {
 		c.Flags().AddFlag(&pflag.Flag{
 			Name:        "context",
-			Usage:       "the same as --kube-context `NAME`",
+			Usage:       "`NAME` of the kubeconfig's context to use; the same as --kube-context",
 			Value:       f.Value,
 			Hidden:      f.Hidden,
 			Annotations: f.Annotations,

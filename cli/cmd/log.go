@@ -13,8 +13,9 @@ func (a *app) log() *cobra.Command {
 	return group("log", "read the agent's log, and change its levels",
 		&cobra.Command{Use: "show", Short: "print the newest 256 KiB of the running agent's log", Args: exactArgs(0), RunE: a.logShow},
 		&cobra.Command{Use: "level [LEVELS]", Short: "print or change the log level of each module", Args: atMostArgs(1), RunE: a.logLevel,
-			Long: "LEVELS is a list such as warn,policy=debug. The levels are debug, info, warn and error; one without a module is for all\n" +
-				"other modules. The change lasts until the agent restarts. The audit trail (msg=Change) is written at every level."})
+			Long: "LEVELS is a list such as warn,policy=debug. The levels are debug, info, warn and error. " +
+				"A level without a module applies to all other modules.\n\n" +
+				"A change lasts until the agent restarts. The audit trail (msg=Change) is written at every level."})
 }
 
 func (a *app) logShow(c *cobra.Command, _ []string) error {

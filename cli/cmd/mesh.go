@@ -44,10 +44,11 @@ func (a *app) meshStatus() *cobra.Command {
 		Use:   "status",
 		Short: "show the peers of a cluster",
 		Args:  exactArgs(0),
-		Long: "Prints a line for each peer of the kubeconfig's cluster: when its API server was last read, whether its pods can be\n" +
-			"reached, and how many of its objects are copied or refused. The shared Services follow, with their backends.\n" +
-			"It also asks each peer about this cluster, if the kubeconfig has the context of the join.\n" +
-			"Exit code 1 if either side has a problem.",
+		Long: "The command reads the cluster of the kubeconfig. For each peer, it shows when its API server was last read, " +
+			"whether its pods can be reached, and how many of its objects are copied or refused. The shared Services follow, " +
+			"with their backends.\n\n" +
+			"It also asks each peer about this cluster, if the kubeconfig has the context that was used for the join. " +
+			"The exit code is 1 if either side has a problem.",
 		Example: "  weir mesh status --context east   # (needs a cluster)",
 		RunE: func(c *cobra.Command, _ []string) error {
 			kube, err := kubeclient.New(options)
@@ -178,11 +179,12 @@ func (a *app) meshLeave() *cobra.Command {
 	var dryRun bool
 	c := &cobra.Command{
 		Use:   "leave PEER[=CONTEXT]",
-		Short: "remove a peer, with its copies and its token",
+		Short: "remove a peer cluster, with its token and the copies of its objects",
 		Args:  exactArgs(1),
-		Long: "Removes the peer from the kubeconfig's cluster, also if the peer is gone or the operator is down. With the last peer,\n" +
-			"the CRDs and the rights of the mesh go too. The command then removes this cluster from the peer, if it reaches that\n" +
-			"by CONTEXT or by the context of the join. If not, it says so, and still exits with code 0.",
+		Long: "The command removes PEER from the cluster of the kubeconfig, even if the peer is gone or the operator is down. " +
+			"With the last peer, it also removes the CRDs and the rights of the mesh.\n\n" +
+			"It then removes this cluster from the peer, through CONTEXT or the context that was used for the join. " +
+			"If it cannot reach the peer, it says so and still exits with code 0.",
 		Example: "  weir mesh leave west --context east   # (needs a cluster)",
 		RunE: func(c *cobra.Command, args []string) error {
 			kube, err := kubeclient.New(options)

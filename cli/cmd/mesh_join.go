@@ -42,13 +42,16 @@ func (a *app) meshJoin() *cobra.Command {
 			}
 			return exactArgs(2)(c, args)
 		},
-		Long: "Checks that the clusters fit, shows the verdicts that would change and asks, and then writes the objects of the mesh into both.\n" +
-			"If an operator cannot read its peer, or the pods have no path, the join is undone.\n" +
-			"Repeat the command to add ranges, and after a peer was rebuilt or got a new address or signing key.\n" +
-			"Policies know a cluster by NAME. The default is its setting cluster-name, or else the context.\n" +
-			"With -o yaml, nothing is changed, and the objects of the first cluster are printed. Name all its peers then;\n" +
-			"see https://weirnet.github.io/weir/mesh-reference/#gitops\n" +
-			"Exit code 1 if the clusters do not fit or have no path, if changes are not confirmed, or if a problem remains after the join.",
+		Long: "The command checks that the clusters fit together, shows the verdicts that would change, and asks you to confirm. " +
+			"It then writes the objects of the mesh into both clusters. It undoes the join if an operator cannot read its peer, " +
+			"or if the pods cannot reach each other.\n\n" +
+			"CONTEXT is a context of the kubeconfig. NAME is what policies call that cluster. " +
+			"It defaults to the cluster's setting cluster-name, or else to CONTEXT.\n\n" +
+			"Repeat the command to add address ranges, and after a peer was rebuilt or got a new address or signing key.\n\n" +
+			"With -o yaml, the command changes nothing and prints the objects of the first cluster. Name all peers of that cluster then. " +
+			"See https://weirnet.github.io/weir/mesh-reference/#gitops\n\n" +
+			"The exit code is 1 if the clusters do not fit or cannot reach each other, if you do not confirm the changes, " +
+			"or if a problem remains after the join.",
 		Example: "  weir mesh join east west   # (needs a cluster)\n" +
 			"  weir mesh join east=admin@a west=admin@b --server west=https://192.0.2.1:6443   # (needs a cluster)",
 		Annotations: map[string]string{moreFormats: "yaml"},
@@ -62,12 +65,12 @@ func (a *app) meshJoin() *cobra.Command {
 	}
 
 	fl := c.Flags()
-	fl.BoolVarP(&o.yes, "yes", "y", false, "join without asking, also if verdicts change or a peer is replaced")
+	fl.BoolVarP(&o.yes, "yes", "y", false, "join without asking, even if verdicts change or a peer is replaced")
 	fl.BoolVar(&o.dryRun, "dry-run", false, "only check the clusters and show the changes; exit code 1 if there are any")
 	fl.BoolVar(&o.secret, "secret", false, "with -o yaml, print only the Secrets with the peers' tokens")
-	fl.StringArrayVar(&o.servers, "server", nil, "`CLUSTER=URL` at which the other cluster's operator reaches an API server; may be repeated")
-	fl.StringArrayVar(&o.podCIDRs, "pod-cidr", nil, "`CLUSTER=CIDR` of pods, beside those that are found; may be repeated")
-	fl.StringArrayVar(&o.nodeCIDRs, "node-cidr", nil, "`CLUSTER=CIDR` of nodes (default: the /16 or /48 around each); may be repeated")
+	fl.StringArrayVar(&o.servers, "server", nil, "where the other cluster's operator reaches a cluster's API server, as `CLUSTER=URL`; may be repeated")
+	fl.StringArrayVar(&o.podCIDRs, "pod-cidr", nil, "a further address range of a cluster's pods, as `CLUSTER=CIDR`; may be repeated")
+	fl.StringArrayVar(&o.nodeCIDRs, "node-cidr", nil, "address range of a cluster's nodes, as `CLUSTER=CIDR` (default: the /16 or /48 around each node); may be repeated")
 	fl.DurationVar(&o.timeout, "timeout", meshStepTimeout, "how long each step may take, such as the first contact")
 	fl.StringVar(&o.agentNamespace, "agent-namespace", "", "namespace of Weir in both clusters (default: kube-system, or else all are searched)")
 	fl.StringVar(&o.kube.Kubeconfig, "kubeconfig", "", "the kubeconfig `FILE` (default: KUBECONFIG, or ~/.kube/config)")

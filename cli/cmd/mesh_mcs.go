@@ -15,8 +15,8 @@ func (a *app) meshMCS() *cobra.Command {
 		Use:   "mcs",
 		Short: "print the CRDs and rights for ServiceExport and ServiceImport",
 		Args:  exactArgs(0),
-		Long: "Prints the objects that turn on the Multi-Cluster Services API, as YAML. Apply them in each cluster of the mesh, and\n" +
-			"let CoreDNS serve clusterset.local; see https://weirnet.github.io/weir/mesh-services/#turn-it-on",
+		Long: "The output is the YAML that turns on the Multi-Cluster Services API. Apply it in each cluster of the mesh, " +
+			"and let CoreDNS serve clusterset.local. See https://weirnet.github.io/weir/mesh-services/#turn-it-on",
 		Example: "  weir mesh mcs",
 		RunE: func(*cobra.Command, []string) error {
 			objects, err := mesh.MCSObjects(namespace)

@@ -20,19 +20,21 @@ func (a *app) monitor() *cobra.Command {
 		port                                      uint16
 	}
 	c := &cobra.Command{Use: "monitor", Short: "print verdicts and drops as they happen",
-		Long: "Prints one line for each packet, with the verdicts of both directions, or with -o json one JSON object for each event,\n" +
-			"until interrupted. The brackets after an address hold its pod, its prefix or its identity. If the agent stops, weir waits\n" +
-			"until it is back, and says so on the standard error; with --live it exits with code 2.", Args: exactArgs(0)}
+		Example: "  weir monitor --verdict deny --endpoint pod-name:shop/api   # (until interrupted)",
+		Long: "Each line is one packet, with the verdicts of both directions. The brackets after an address hold its pod, " +
+			"its address range or its identity. With -o json, each line is one event.\n\n" +
+			"The command runs until you interrupt it. If the agent stops, " +
+			"the command says so on the standard error and waits until it is back. With --live, it exits with code 2 instead.", Args: exactArgs(0)}
 	fl := c.Flags()
 	defer groupFlags(fl, filterFlagGroup)()
-	fl.StringSliceVar(&f.types, "type", nil, "only these types: drop, verdict, audit, lost")
-	fl.StringVar(&f.verdict, "verdict", "", "only allow or deny")
-	fl.StringVar(&f.direction, "direction", "", "only ingress or egress")
-	fl.StringVar(&f.endpoint, "endpoint", "", "only this endpoint: an id, or pod-name:NAMESPACE/NAME")
+	fl.StringSliceVar(&f.types, "type", nil, "only events of these types: drop, verdict, audit, lost")
+	fl.StringVar(&f.verdict, "verdict", "", "only events with this verdict: allow or deny")
+	fl.StringVar(&f.direction, "direction", "", "only events in this direction: ingress or egress")
+	fl.StringVar(&f.endpoint, "endpoint", "", "only events of this endpoint: its number, or pod-name:NAMESPACE/NAME")
 	fl.Uint32Var(&f.identity, "identity", 0, "only events with this identity on either side")
-	fl.StringVar(&f.addr, "address", "", "only events with this address, or an address in this prefix")
+	fl.StringVar(&f.addr, "address", "", "only events with this address, or with an address in this CIDR")
 	fl.Uint16Var(&f.port, "port", 0, "only events with this port on either side")
-	fl.StringVar(&f.proto, "proto", "", "only this protocol")
+	fl.StringVar(&f.proto, "proto", "", "only events with this protocol, such as tcp")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		p := gen.GetMonitorParams{}
 		for _, t := range f.types {

@@ -12,9 +12,14 @@ import (
 
 func (a *app) node() *cobra.Command {
 	list := &cobra.Command{Use: "list", Short: "list the nodes, and how this node reaches their pods", Args: exactArgs(0),
-		Long: "Prints a line for each pod prefix of each Node object. STATE is local (this node), direct (by a route of Weir), tunnel (by\n" +
-			"VXLAN), routed (by another route, perhaps the default route), off (routing or the address family is off on this node), or one of\n" +
-			"unreachable, overlapping and refused, which PROBLEM explains. With encryption, two more columns are as in weir encryption status.",
+		Long: "Each line is one pod CIDR of a Node object. STATE says how this node reaches it:\n\n" +
+			"- local: it belongs to this node\n" +
+			"- direct: by a route of Weir\n" +
+			"- tunnel: by VXLAN\n" +
+			"- routed: by another route, perhaps the default route\n" +
+			"- off: routing or the address family is off on this node\n" +
+			"- unreachable, overlapping or refused: the column PROBLEM says why\n\n" +
+			"With encryption, there are two more columns, as in weir encryption status.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			nodes, err := a.agent().Nodes(c.Context())
 			if err != nil {
@@ -25,8 +30,8 @@ func (a *app) node() *cobra.Command {
 			})
 		}}
 	probes := &cobra.Command{Use: "probes", Short: "show whether the other nodes answer this one", Args: exactArgs(0),
-		Long: "Prints the last result for each address that the agent has probed; this needs the setting node-probe. PATH is node (the node's\n" +
-			"address) or pods (its gateway address, which is reached like its pods).",
+		Long: "The agent probes other nodes only with the setting node-probe. Each line is the last result for one address. " +
+			"PATH is node for the node's own address, or pods for its gateway address, which is reached in the same way as its pods.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			nodes, err := a.agent().Nodes(c.Context())
 			if err != nil {

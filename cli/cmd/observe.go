@@ -40,11 +40,12 @@ func (a *app) observe() *cobra.Command {
 		all, printFilters bool
 	)
 	c := &cobra.Command{Use: "observe", Short: "print recent flows, and follow new ones", Args: exactArgs(0),
-		Long: "Prints the last 20 flows of the agent's buffer that match: verdicts, drops, ends of connections, HTTP requests and DNS\n" +
-			"queries. Different flags must all match; a repeated flag matches any of its values; --not excludes the flows that match\n" +
-			"the next flag. Changes of the agent are printed only with --type agent. Lost events are a line of the output.\n" +
-			"-o is compact (the default), table, json or jsonpb (the JSON of Hubble). The exit code is 0 even if nothing matches.\n" +
-			"https://weirnet.github.io/weir/flows/#filters describes the filters.",
+		Long: "By default, the command prints the last 20 matching flows of the agent's buffer. A flow is a verdict, a drop, " +
+			"the end of a connection, an HTTP request or a DNS query. Changes of the agent appear only with --type agent. " +
+			"If events were lost, a line says so.\n\n" +
+			"A flow must match all the filter flags that you give. A repeated flag matches any of its values, " +
+			"and --not excludes the flows that match the next flag. See https://weirnet.github.io/weir/flows/#filters\n\n" +
+			"-o takes compact (the default), table, json or jsonpb (the JSON of Hubble). The exit code is 0 even if nothing matches.",
 		Example: "  weir observe --last 5 --verdict deny\n  weir observe --since 1m --namespace shop --not --port 53 -o json\n" +
 			"  weir observe --from-pod shop/frontend --to-port 8080 --protocol tcp\n  weir observe --live --follow -t drop   # all nodes (needs a cluster)",
 		Annotations: map[string]string{moreFormats: "compact jsonpb"}}
@@ -54,7 +55,7 @@ func (a *app) observe() *cobra.Command {
 	fl.IntVar(&q.first, "first", 0, "print the oldest `N` flows that match")
 	fl.BoolVar(&all, "all", false, "print the whole buffer")
 	fl.Func("since", "only flows since `TIME`: an age such as 5m, or a time in RFC 3339", setTime(&q.since))
-	fl.Func("until", "only flows until `TIME`", setTime(&q.until))
+	fl.Func("until", "only flows until `TIME`: an age such as 5m, or a time in RFC 3339", setTime(&q.until))
 	fl.BoolVar(&printFilters, "print-filters", false, "print the filters as JSON, for the API or an export, instead of flows")
 	conditions.addFlags(fl)
 	server.addFlags(fl)

@@ -30,20 +30,20 @@ func (c *flowConditions) addFlags(fl *pflag.FlagSet) {
 		{"label", "label", "either end matches this label `SELECTOR`"},
 		{"ip", "ip", "either end has this `ADDRESS`, or is in this CIDR"},
 		{"port", "port", "either end has this `PORT`"},
-		{"proto", "protocol", "the `PROTOCOL`: tcp, udp, sctp, icmp, http, dns, tls or a number"},
-		{"verdict", "verdict", "the `VERDICT`: allow or deny, or the outcome: forwarded, redirected, dropped or audit"},
+		{"proto", "protocol", "the flow has this `PROTOCOL`: tcp, udp, sctp, icmp, http, dns, tls or a number"},
+		{"verdict", "verdict", "the flow has this `VERDICT` (allow or deny) or outcome (forwarded, redirected, dropped or audit)"},
 		{"policy", "policy", "the policy `[KIND/][NAMESPACE/]NAME` decided, by a rule or by default deny"},
 		{"rule", "rule", "the rule with this `NUMBER` decided"},
 	} {
 		fl.Func(f[0], f[2], func(v string) error { return c.add(f[0], filter.Filter{f[1]: {v}}) })
 	}
-	fl.Func("pod", "a pod whose name begins with `[NAMESPACE/]NAME` is at either end; add @CLUSTER for a peer's", func(v string) error {
+	fl.Func("pod", "either end is a pod whose name begins with `[NAMESPACE/]NAME`; add @CLUSTER for a pod of a peer cluster", func(v string) error {
 		return c.add("pod", filter.Filter{"pod": {inAnyNamespace(v)}})
 	})
-	fl.Func("from", "the source is this `END`: [NAMESPACE/]POD (a prefix), an address, a CIDR or world", func(v string) error {
+	fl.Func("from", "the source is this `END`: [NAMESPACE/]POD (or the start of its name), an address, a CIDR or world", func(v string) error {
 		return c.add("from", endCondition("source_", v))
 	})
-	fl.Func("to", "the destination is this `END`: as for --from, or svc:[NAMESPACE/]NAME or a DNS name", func(v string) error {
+	fl.Func("to", "the destination is this `END`: a pod, an address, a CIDR, world, svc:[NAMESPACE/]NAME or a DNS name", func(v string) error {
 		return c.add("to", endCondition("destination_", v))
 	})
 	fl.Func("http-path", "the path of an HTTP request matches this `PATTERN`, in which * is any text", func(v string) error {
@@ -52,7 +52,7 @@ func (c *flowConditions) addFlags(fl *pflag.FlagSet) {
 	fl.Func("server-name", "the server name of a TLS connection matches this `PATTERN`, in which * is any text", func(v string) error {
 		return c.add("server-name", filter.Filter{"server_name": {"(?i)" + filter.Glob(v)}})
 	})
-	fl.Func("dns", "a DNS query asks for, or an end has, a name that matches this `PATTERN`", func(v string) error {
+	fl.Func("dns", "the name in a DNS query, or the DNS name of either end, matches this `PATTERN`", func(v string) error {
 		return c.add("dns", filter.Filter{"fqdn": {v}, "dns_query": {"(?i)" + filter.Glob(strings.TrimSuffix(v, ".")+".")}})
 	})
 	fl.Func("filter", "any condition as `FIELD=VALUE`; see https://weirnet.github.io/weir/flows/#filters", func(v string) error {

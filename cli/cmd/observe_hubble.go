@@ -15,7 +15,7 @@ var hubbleEventTypes = map[string]string{"drop": "1", "trace": "4", "policy-verd
 
 // addHubbleFlags adds the conditions that users of "hubble observe" know, with the meaning that they have there.
 func (c *flowConditions) addHubbleFlags(fl *pflag.FlagSet) {
-	const namespaceHelp = "; without a namespace, in that of -n or else in default"
+	const namespaceHelp = "; the namespace defaults to that of -n, or else to default"
 	fl.Func("from-pod", "the name of the source pod begins with `[NAMESPACE/]NAME`"+namespaceHelp, func(v string) error {
 		return c.addHubblePod("from-pod", filter.Filter{"source_pod": {v}})
 	})
@@ -29,7 +29,7 @@ func (c *flowConditions) addHubbleFlags(fl *pflag.FlagSet) {
 	fl.Func("protocol", "the same as --proto `PROTOCOL`", func(v string) error {
 		return c.add("proto", filter.Filter{"protocol": {v}})
 	})
-	fl.FuncP("type", "t", "the `TYPE`: verdict, drop, audit, end, l7, agent or lost; or Hubble's policy-verdict, trace or drop:NUMBER",
+	fl.FuncP("type", "t", "the flow has this `TYPE`: verdict, drop, audit, end, l7, agent or lost; or Hubble's policy-verdict, trace or drop:NUMBER",
 		func(v string) error { return c.add("type", typeCondition(v)) })
 }
 

@@ -24,7 +24,7 @@ type flowServer struct{ transport.Target }
 func (s *flowServer) addFlags(fl *pflag.FlagSet) {
 	defer groupFlags(fl, "Relay flags")()
 	fl.StringVar(&s.Address, "server", "", "ask the relay or agent at this `ADDRESS` by gRPC: HOST:PORT or unix://PATH")
-	fl.StringVar((*string)(&s.Certificates), "tls-dir", "", "`FOLDER` with ca.crt, tls.crt and tls.key for mutual TLS with --server")
+	fl.StringVar((*string)(&s.Certificates), "tls-dir", "", "`DIR` with ca.crt, tls.crt and tls.key for mutual TLS with --server")
 	fl.StringVar(&s.ServerName, "tls-server-name", "", "DNS `NAME` in the certificate of --server (default: its host)")
 }
 

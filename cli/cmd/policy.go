@@ -18,17 +18,22 @@ import (
 	"github.com/weirnet/weir/pkg/spell"
 )
 
-const policyRefHelp = "KIND is NetworkPolicy, CiliumNetworkPolicy, CiliumClusterwideNetworkPolicy, ClusterNetworkPolicy, AdminNetworkPolicy,\nBaselineAdminNetworkPolicy or CiliumEgressGatewayPolicy. The last five have no namespace: give only the NAME."
+const policyRefHelp = "KIND is NetworkPolicy, CiliumNetworkPolicy, CiliumClusterwideNetworkPolicy, ClusterNetworkPolicy, AdminNetworkPolicy, " +
+	"BaselineAdminNetworkPolicy or CiliumEgressGatewayPolicy. The last five have no namespace, so give only NAME."
 
 func (a *app) policy() *cobra.Command {
 	in := &input{}
-	validate := in.flags(&cobra.Command{Use: "validate PATH...", Short: "check files or folders of YAML, without an agent", Long: "PATH is a file, - for the standard input, or a folder, which is read with its subfolders as the agent reads it.\nPrints every problem with file, line and field, also problems of tests (kind PolicyTest), which the agent ignores.\nExit code 1 if a problem is more than a warning; an object with only a warning is still put in force. Some problems are known\nonly to the agent, for example that a file was emptied: see weir status.\n" + repoHelp,
+	validate := in.flags(&cobra.Command{Use: "validate PATH...", Short: "check YAML files for mistakes, without an agent", Long: "PATH is a file, a directory, or - for the standard input. The command prints each problem with its file, line and field. " +
+		"It also checks tests (kind PolicyTest), which the agent ignores.\n\n" +
+		"The exit code is 1 if a problem is more than a warning. An object with only a warning is still put in force. " +
+		"Only the agent can know some problems, such as a file that was emptied; weir status shows those.\n\n" +
+		repoHelp,
 		Example: "  weir policy validate examples/shop",
 		Args:    atLeastArgs(1), RunE: func(_ *cobra.Command, args []string) error { return a.policyValidate(in, args) }})
 	get := &cobra.Command{Use: "get KIND [NAMESPACE/]NAME", Short: "show one policy with its rules", Long: policyRefHelp, Args: exactArgs(2), RunE: a.policyGet,
 		Example: "  weir policy get NetworkPolicy shop/api"}
-	apply := &cobra.Command{Use: "apply FILE", Short: "put the policies of a YAML file in force, either all of them or none", Long: "FILE is a path, or - for the standard input.", Args: exactArgs(1), RunE: a.policyApply,
-		Example: "  echo '{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: closed, namespace: test}, spec: {podSelector: {}}}' |\n    weir policy apply -"}
+	apply := &cobra.Command{Use: "apply FILE", Short: "put the policies of a YAML file in force, either all of them or none", Long: "FILE is a path, or - for the standard input. The policies apply only to one node. To give them to all nodes, use kubectl apply.", Args: exactArgs(1), RunE: a.policyApply,
+		Example: "  weir policy apply closed.yaml"}
 	remove := &cobra.Command{Use: "delete KIND [NAMESPACE/]NAME", Short: "delete one policy, which ends its enforcement", Long: policyRefHelp, Args: exactArgs(2), RunE: a.policyDelete,
 		Example: "  weir policy delete NetworkPolicy test/closed"}
 

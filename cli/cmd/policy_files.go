@@ -6,8 +6,8 @@ import (
 )
 
 // policyPathHelp says how fmt reads a PATH.
-const policyPathHelp = "PATH is a file, a folder, or - for the standard input. A folder is read as the agent reads it, with its subfolders, except\n" +
-	"hidden ones, links to folders, and folders with a kustomization.yaml or Chart.yaml."
+const policyPathHelp = "PATH is a file, a directory, or - for the standard input. A directory is read with its subdirectories, as the agent reads it. " +
+	"That leaves out hidden directories, links to directories, and directories with a kustomization.yaml or Chart.yaml."
 
 // clusterName is the name of the cluster if no agent gives one.
 const clusterName = workspace.DefaultClusterName

@@ -18,9 +18,10 @@ import (
 func (a *app) policyFmt() *cobra.Command {
 	var write, check bool
 	c := &cobra.Command{Use: "fmt PATH...", Short: "format policy YAML in one canonical form, and keep its comments",
-		Long: "Prints the formatted text. With -w it writes the text back to the files. With --check it only names the files that are not\n" +
-			"in canonical form, and ends with exit code 1 if there is one. If formatting would lose a part of a file, the file is\n" +
-			"reported and not changed.\n\n" + policyPathHelp + "\nJSON files are not changed.",
+		Long: policyPathHelp + " JSON files are not changed.\n\n" +
+			"The command prints the formatted text, or with -w writes it back to the files. If formatting would lose a part of a file, " +
+			"it reports the file and leaves it as it is.\n\n" +
+			"With --check, it only names the files that are not in canonical form. The exit code is 1 if there is one.",
 		Example: "  weir policy fmt -w policies\n  weir policy fmt --check policies",
 		Args:    atLeastArgs(1)}
 	c.Flags().BoolVarP(&write, "write", "w", false, "write the formatted text back to the files, each by renaming a temporary file")

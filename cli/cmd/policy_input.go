@@ -79,29 +79,29 @@ func (in *input) flags(c *cobra.Command) *cobra.Command {
 	f.BoolVar(&o.Replicas, "replicas", false, "derive as many pods from a workload as it has replicas, instead of one")
 	f.Var((*ingressPodsFlag)(&o.IngressPods), "ingress-pods", ingresspods.Help)
 	f.StringSliceVar(&o.SkipKinds, "skip-kind", nil, "skip the objects of an unsupported `KIND`, such as PodSecurityPolicy, instead of refusing them")
-	f.Var(&in.contexts, "context", "also read the objects of a cluster, given as `NAME=FOLDER`; if repeated, the command runs once for each")
+	f.Var(&in.contexts, "context", "add the files of one cluster, given as `NAME=DIR`; if repeated, the command runs once for each; this is not kubectl's --context")
 
 	defer groupFlags(f, repoFlagGroup)()
-	f.StringSliceVar(&o.Roots, "root", nil, "read only the overlay, chart or cluster at this `PATH` in the folder")
-	f.StringSliceVar(&o.Exclude, "exclude", nil, "leave out the files and subfolders that match this `PATTERN`")
+	f.StringSliceVar(&o.Roots, "root", nil, "read only the overlay, chart or cluster at this `PATH` in the directory")
+	f.StringSliceVar(&o.Exclude, "exclude", nil, "leave out the files and subdirectories that match this `PATTERN`")
 	f.BoolVar(&o.SkipRemote.Value, "skip-remote", false, "accept that remote charts and bases are not read")
-	f.BoolVar(&o.PartialCharts.Value, "partial-charts", false, "leave out the templates of a chart that fail and make no policy")
-	f.Var(variables(o.Vars), "var", "replace ${NAME} by VALUE, given as `NAME=VALUE`; may be repeated")
+	f.BoolVar(&o.PartialCharts.Value, "partial-charts", false, "leave out the templates of a chart that fail, if they make no policy")
+	f.Var(variables(o.Vars), "var", "the value of the variable ${NAME} in the files, given as `NAME=VALUE`; may be repeated")
 	f.StringArrayVar(&o.ValueFiles, "values", nil, "`FILE` with values for every chart; may be repeated")
 	f.StringArrayVar(&o.Set, "set", nil, "a value for every chart, given as `KEY=VALUE`; may be repeated")
 	f.StringVar(&o.Destination, "destination", "", "the `CLUSTER` to read, if Argo CD or Flux deploy to several")
-	f.Var(variables(o.ClusterLabels), "cluster-label", "a label of that cluster for ApplicationSets, given as `NAME=VALUE`; may be repeated")
+	f.Var(variables(o.ClusterLabels), "cluster-label", "a label by which ApplicationSets select the cluster to read, given as `NAME=VALUE`; may be repeated")
 	f.StringSliceVar(&o.UnknownVars, "unknown-var", nil, "accept a made-up value for the variable with this `NAME`")
 	f.StringVar(&o.KubeVersion, "kube-version", "", "the `VERSION` of Kubernetes that charts see (default 1.37)")
 	f.StringSliceVar(&o.APIVersions, "api-versions", nil, "a further `API` that charts see, such as monitoring.coreos.com/v1")
-	f.BoolVar(&in.runRender, "run-render", false, "run the command that .weir.yaml has as render; it can do all that you can")
-	f.DurationVar(&in.runner.Timeout, "render-timeout", 5*time.Minute, "the time limit of that command")
+	f.BoolVar(&in.runRender, "run-render", false, "run the render command in .weir.yaml, which gets all your permissions")
+	f.DurationVar(&in.runner.Timeout, "render-timeout", 5*time.Minute, "time limit for the render command in .weir.yaml")
 	return c
 }
 
 func (in *input) clusterNameFlag(c *cobra.Command) {
 	defer groupFlags(c.Flags(), inputFlagGroup)()
-	c.Flags().StringVar(&in.parsed.ClusterName.Value, "cluster-name", clusterName, "name of the cluster, a label of every pod")
+	c.Flags().StringVar(&in.parsed.ClusterName.Value, "cluster-name", clusterName, "name of the cluster, which every pod gets as a label")
 }
 
 func (in *input) revisionFlags(c *cobra.Command) {

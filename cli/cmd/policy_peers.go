@@ -18,7 +18,7 @@ func (in *input) peerFlags(c *cobra.Command) *cobra.Command {
 
 	defer groupFlags(c.Flags(), inputFlagGroup)()
 	c.Flags().Var(peerPaths(in.parsed.Peers), "peer", "another cluster of the mesh, given as `NAME=PATH`; may be repeated")
-	c.Flags().StringVar(&in.parsed.KnownAs, "known-as", "", "the `NAME` that the peers have for this cluster (default: as the objects or folders say)")
+	c.Flags().StringVar(&in.parsed.KnownAs, "known-as", "", "with --peer, the `NAME` by which the peers know this cluster (default: as the objects or directories say)")
 	return c
 }
 

@@ -28,8 +28,9 @@ type policyProblem struct {
 
 func (a *app) policyStatusCommand() *cobra.Command {
 	return &cobra.Command{Use: "status", Short: "show whether this node enforces all policies as they are written",
-		Long: "Lists each Kubernetes object, file or source that the agent refuses or cannot read, with the reason and the version in force.\n" +
-			"Exit code 1 if there is one, or if an endpoint does not have the newest policies yet.",
+		Long: "The command lists each Kubernetes object, file or source that the agent refuses or cannot read, " +
+			"with the reason and the version in force. The exit code is 1 if there is one, " +
+			"or if an endpoint does not have the newest policies yet.",
 		Example: "  weir policy status\n  weir policy status --live   # all nodes (needs a cluster)",
 		Args:    exactArgs(0), RunE: func(c *cobra.Command, _ []string) error {
 			sources, err := a.agent().Sources(c.Context())

@@ -88,9 +88,13 @@ func Execute(args []string, out, errOut io.Writer) int {
 
 func (a *app) root() *cobra.Command {
 	root := &cobra.Command{
-		Use:           "weir",
-		Short:         "Inspect and test the network policy of pods",
-		Long:          "weir queries the node's agent or those of a cluster, reads the node's maps, tests policies without an agent, and runs labs.\n\nExit codes: 0 success, 1 the answer is \"no\", 2 no answer: wrong usage, no agent, or another failure.",
+		Use:   "weir",
+		Short: "Inspect and test the network policy of pods",
+		Long: "weir tests policies in files without an agent. It also asks the agent of this node or those of a cluster, " +
+			"reads the node's BPF maps, and runs labs.\n\n" +
+			"The exit code is 0 for success, and 1 if the answer is \"no\". It is 2 if there is no answer, because of wrong usage, " +
+			"a missing agent or another failure.\n\n" +
+			repoHelp,
 		Version:       version.Long(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
@@ -106,8 +110,8 @@ func (a *app) root() *cobra.Command {
 	if socket == "" {
 		socket = defaultSocket
 	}
-	root.PersistentFlags().StringVar(&a.socket, "socket", socket, "unix socket of the agent (environment: WEIR_SOCKET_PATH)")
-	root.PersistentFlags().StringVarP(&a.format, "output", "o", "table", "table or json; policy table and policy diff have more")
+	root.PersistentFlags().StringVar(&a.socket, "socket", socket, "Unix socket of the agent; WEIR_SOCKET_PATH sets it too")
+	root.PersistentFlags().StringVarP(&a.format, "output", "o", "table", "format of the output: table or json; some commands have more")
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		if wrong := noCommand(c, c.Flags().Args()); wrong != nil && c.HasAvailableSubCommands() {
 			return wrong // the flag may be right for the command that was meant

@@ -12,8 +12,8 @@ import (
 
 func (a *app) service() *cobra.Command {
 	list := &cobra.Command{Use: "list", Short: "list the Services with their frontends", Args: exactArgs(0),
-		Long: "Prints a line for each port on each address. BACKENDS gives the number of backends that get new connections, and the\n" +
-			"number of all backends. The host ports of a pod are listed as NAMESPACE/pod:NAME.",
+		Long: "Each line is one port on one address. BACKENDS gives the number of backends that get new connections, " +
+			"and the number of all backends. The host ports of a pod are listed as NAMESPACE/pod:NAME.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			services, err := a.agent().Services(c.Context())
 			if err != nil {

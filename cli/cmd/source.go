@@ -14,29 +14,31 @@ import (
 )
 
 func (a *app) source() *cobra.Command {
-	return group("source", "show and accept the folders that objects are read from",
-		&cobra.Command{Use: "list", Short: "list the folders and files, with their state and the version in force",
-			Long: "If a file has a mistake, its last good version stays in force. The same holds for all files of a folder that is missing,\n" +
-				"was replaced by another folder, or has lost all its files. STATE is one of:\n\n" +
+	return group("source", "show where the agent reads its objects, and confirm changes there",
+		&cobra.Command{Use: "list", Short: "list the agent's directories and files, with their state and the version in force",
+			Long: "If a file has a mistake, its last good version stays in force. So do all files of a directory that is missing, " +
+				"was replaced by another, or has lost all its files. STATE is one of:\n\n" +
 				"- good: the present version is in force\n" +
 				"- broken: the file has a mistake; the last good version is in force\n" +
 				"- never: the file has a mistake or is missing, and there is no good version\n" +
-				"- held: the folder is missing, replaced or empty; the last good versions are in force\n" +
+				"- held: the directory is missing, replaced or empty; the last good versions are in force\n" +
 				"- gone: the file was removed, but some of its objects are kept in force\n" +
 				"- waiting: the file may still be incomplete, or counts only after weir source accept\n" +
 				"- lost: the file has a mistake, and its last good version cannot be read either\n\n" +
-				"SINCE is when the state began, LAST-GOOD when the version in force was read. KEEPS lists the objects that are not in the\n" +
-				"file any more, but are still in force.\n\n" +
-				"An API server is the source kubernetes. It has a line for each kind, for each policy, and for other objects with a mistake.\n" +
-				"A kind is held while it cannot be read.",
+				"SINCE is when the state began. LAST-GOOD is when the version in force was read. " +
+				"KEEPS lists the objects that are not in the file any more, but are still in force.\n\n" +
+				"An API server is listed as the source kubernetes. It has a line for each kind, for each policy, " +
+				"and for other objects with a mistake. A kind is held while it cannot be read.",
 			Args: exactArgs(0), RunE: a.sourceList},
-		&cobra.Command{Use: "accept FOLDER", Short: "confirm that the present content of a folder is intended",
-			Long: "Deletes the objects that the folder does not hold any more, also if the folder is missing, replaced or empty. YAML in\n" +
-				"subfolders, which an older agent did not read, counts from then on. If a file has a mistake, its last good version stays in\n" +
-				"force, if that can be read: to delete the objects of such a file, remove the file. To confirm without this command that a\n" +
-				"folder without YAML is empty on purpose, put an empty file " + emptyMark + " into it.\n\n" +
-				"The name kubernetes stands for the API server: this node then deletes the policies that are held, because the server lacks\n" +
-				"them or refuses their kind. For a folder of that name, write ./kubernetes.",
+		&cobra.Command{Use: "accept DIR", Short: "confirm that the present content of a directory is intended",
+			Long: "The agent deletes the objects that DIR does not hold any more, even if DIR is missing, replaced or empty. " +
+				"From then on it also reads the YAML in subdirectories, which an older agent did not read.\n\n" +
+				"If a file has a mistake, its last good version stays in force, if that can be read. To delete the objects of such a file, " +
+				"remove the file.\n\n" +
+				"To mark a directory without YAML as empty on purpose, you can instead put an empty file " + emptyMark + " into it.\n\n" +
+				"The name kubernetes stands for the API server. " +
+				"This node then deletes the policies that it still holds although the server lacks them or refuses their kind. " +
+				"For a directory of that name, write ./kubernetes.",
 			Args: exactArgs(1), RunE: a.sourceAccept},
 	)
 }

@@ -33,8 +33,10 @@ func (a *app) sysdump() *cobra.Command {
 	var nodes []string
 	var live liveCluster
 	c := &cobra.Command{Use: "sysdump", Short: "collect the state of this node or of a cluster in one archive, for a bug report", Args: noCommand,
-		Long: "Writes a ZIP file of at most 20 MB a node with the status, settings, tables, maps, logs and versions. It also works while the\n" +
-			"agent is down; the archive then says which parts are missing. Run it as root, or the maps are missing.",
+		Long: "The archive is a ZIP file with the status, settings, tables, BPF maps, logs and versions. " +
+			"It takes at most 20 MB for each node.\n\n" +
+			"Run the command as root, or the maps are missing. It also works while the agent is down; " +
+			"the archive then says which parts are missing.",
 		Example: "  weir sysdump --redact\n  weir sysdump --live --node worker-1   # (needs a cluster)",
 		RunE: func(c *cobra.Command, _ []string) error {
 			var data []byte
@@ -60,10 +62,10 @@ func (a *app) sysdump() *cobra.Command {
 			}
 			return err
 		}}
-	c.Flags().StringVarP(&file, "file", "f", "weir-sysdump.zip", "the archive; - is standard output")
+	c.Flags().StringVarP(&file, "file", "f", "weir-sysdump.zip", "the archive to write; - is the standard output")
 	c.Flags().BoolVar(&redact, "redact", false, "replace names, labels, addresses and free text by aliases; numbers, states and times stay")
 	c.Flags().StringVar(&root, "bpf-root", "/sys/fs/bpf/weir", "the directory of the maps, if the agent does not answer")
-	c.Flags().StringSliceVar(&nodes, "node", nil, "of a cluster, collect only the nodes with these `NAMES`")
+	c.Flags().StringSliceVar(&nodes, "node", nil, "with --live, collect only the nodes with these `NAMES`")
 	c.AddCommand(a.sysdumpShow())
 	return live.agentFlags(c)
 }

@@ -17,7 +17,7 @@ import (
 )
 
 func (a *app) sysdumpShow() *cobra.Command {
-	return &cobra.Command{Use: "show FILE [PART]", Short: "print a summary of an archive, or one of its parts; needs no agent",
+	return &cobra.Command{Use: "show FILE [PART]", Short: "print a summary of a sysdump archive, or one of its parts, without an agent",
 		Example: "  weir sysdump show weir-sysdump.zip\n  weir sysdump show weir-sysdump.zip status.json",
 		Args:    cobra.MatchAll(atLeastArgs(1), atMostArgs(2)),
 		RunE: func(_ *cobra.Command, args []string) error {

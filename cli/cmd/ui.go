@@ -40,15 +40,17 @@ type uiOptions struct {
 func (a *app) ui() *cobra.Command {
 	o := uiOptions{cluster: clusterName, enforcement: "default"}
 	sources := &uiSources{}
-	c := &cobra.Command{Use: "ui [FOLDER]", Short: "show flows, or the table of a folder, in a browser", Args: atMostArgs(1),
-		Long: "Serves a page on 127.0.0.1 and prints its address, which contains a secret. The page shows the flows of the node's agent,\n" +
-			"or with --server those of a relay. With FOLDER it needs no agent, and shows who can reach whom, as weir policy table\n" +
-			"does. It changes nothing. https://weirnet.github.io/weir/ui/#open-it has the details.",
+	c := &cobra.Command{Use: "ui [DIR]", Short: "show flows, or who can reach whom, in a browser", Args: atMostArgs(1),
+		Long: "The command serves a page on 127.0.0.1 and prints its address, which contains a secret. " +
+			"The page shows the flows of this node's agent, or with --server those of a relay. It changes nothing. " +
+			"See https://weirnet.github.io/weir/ui/#open-it\n\n" +
+			"With DIR, the command needs no agent, and the page shows who can reach whom, as weir policy table does. " +
+			"The input flags and the repository flags say how DIR is read; see \"weir help input\".",
 		Example: "  weir ui examples/shop   # who can reach whom (until interrupted)\n  weir ui --live          # the flows of all nodes (needs a cluster)",
 		RunE:    func(c *cobra.Command, args []string) error { return a.runUI(c.Context(), o, sources, args) }}
 	o.addFlags(c.Flags())
-	c.Flags().Uint16Var(&o.port, "port", 0, "port of the page; 0: any free one")
-	c.Flags().VarP(&o.folders, "folder", "f", "policies and pods on which the page tries changes; with --live, the map shows what they would cut; may be repeated (default: the agent's source-dir)")
+	c.Flags().Uint16Var(&o.port, "port", 0, "port of the page (default: any free one)")
+	c.Flags().VarP(&o.folders, "folder", "f", "directory with the policies and pods on which the page tries changes; with --live, the map shows what they would cut; may be repeated (default: the agent's source-dir)")
 	return sources.flags(c)
 }
 
@@ -117,7 +119,7 @@ func parseFilters(text string) (*flowv1.Filters, error) {
 func (o uiOptions) diff(id string, draft []byte) (string, error) {
 	paths := o.folders.paths
 	if paths == nil {
-		return "", errors.New("trying a change needs a folder with the policies and pods: start weir ui with --folder, or run: weir policy diff OLD NEW")
+		return "", errors.New("trying a change needs a directory with the policies and pods: start weir ui with --folder, or run: weir policy diff OLD NEW")
 	}
 	mode, err := policytypes.ParseMode(o.enforcement)
 	if err != nil {

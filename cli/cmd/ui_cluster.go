@@ -43,7 +43,7 @@ func (a *app) serveClusterUI() *cobra.Command {
 	fl.StringVar(&o.allowFrom, "allow-from", "", "the `PODS` that may connect, each as NAMESPACE/KEY=VALUE, with further labels joined by +")
 	fl.StringSliceVar(&o.hosts, "hosts", nil, "DNS `NAMES` under which the page is served")
 	fl.StringVar(&o.tlsAddress, "listen-tls-address", ":8443", "`ADDRESS` for clients with a certificate; it needs --tls-dir")
-	fl.StringVar(&o.tlsDir, "tls-dir", "", "`FOLDER` with ca.crt, tls.crt and tls.key for mutual TLS with clients")
+	fl.StringVar(&o.tlsDir, "tls-dir", "", "`DIR` with ca.crt, tls.crt and tls.key for mutual TLS with clients")
 	return c
 }
 

@@ -28,13 +28,12 @@ func (s *uiSources) flags(c *cobra.Command) *cobra.Command {
 	s.live.agentFlags(c)
 	s.files.flags(&cobra.Command{}).Flags().VisitAll(func(f *pflag.Flag) {
 		if f.Name != "context" && c.Flags().Lookup(f.Name) == nil { // here --context is kubectl's
-			f.Usage = "with FOLDER: " + f.Usage
 			c.Flags().AddFlag(f)
 			s.fileFlags = append(s.fileFlags, f)
 		}
 	})
 
-	c.Flags().Lookup("namespace").Usage += "; without: if given, the page opens with it"
+	c.Flags().Lookup("namespace").Usage += "; without DIR, the page opens with this namespace if you give it"
 	s.files.command = c
 	return c
 }
@@ -63,7 +62,7 @@ func (a *app) runUI(ctx context.Context, o uiOptions, s *uiSources, args []strin
 			continue
 		}
 		if f.Name != "namespace" {
-			return usageError{"--" + f.Name + " says how a folder is read; give FOLDER, or leave the flag out"}
+			return usageError{"--" + f.Name + " says how a directory is read; give DIR, or leave the flag out"}
 		}
 		o.fragment = "#namespace=" + f.Value.String()
 	}
@@ -101,7 +100,7 @@ func (a *app) runUI(ctx context.Context, o uiOptions, s *uiSources, args []strin
 // serveFolderUI serves the table of a folder until ctx ends, or until a reading of the folder does not end.
 func (a *app) serveFolderUI(ctx context.Context, o uiOptions, s *uiSources, path string) error {
 	if o.Address != "" || o.folders.paths != nil || s.live.chosen() {
-		return usageError{"FOLDER is shown without an agent; leave out --server, --folder and the flags of a cluster"}
+		return usageError{"DIR is shown without an agent; leave out --server, --folder and the flags of a cluster"}
 	}
 
 	ctx, stop := context.WithCancelCause(ctx)

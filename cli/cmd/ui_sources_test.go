@@ -28,7 +28,7 @@ func TestThePageRendersARepositoryAgainAndNamesItsGaps(t *testing.T) {
 
 func TestThePageRefusesTheFlagsOfAnotherSource(t *testing.T) {
 	_, _, errOut := runWeir(t, "ui", "--root", "prod", "--socket", t.TempDir()+"/none")
-	require.Contains(t, errOut, "give FOLDER")
+	require.Contains(t, errOut, "give DIR")
 	_, _, errOut = runWeir(t, "ui", shop, "--live")
-	require.Contains(t, errOut, "FOLDER is shown without an agent")
+	require.Contains(t, errOut, "DIR is shown without an agent")
 }

@@ -131,7 +131,7 @@ var errNoLab = errors.New("no lab")
 func Open(dir string) (*Lab, error) {
 	text, err := os.ReadFile(filepath.Join(dir, "lab.json"))
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("%w in %s; start one with: weir lab up FOLDER", errNoLab, dir)
+		return nil, fmt.Errorf("%w in %s; start one with: weir lab up DIR", errNoLab, dir)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("reading the lab's record: %w", err)

@@ -26,7 +26,7 @@ var plantedBreaks = []struct{ check, file, old, new, finding string }{
 	{"chart", "install/chart/values.schema.json", `"native", "vxlan"`, `"native"`, `values.routing may be "vxlan"`},
 	{"chart", "install/chart/values.yaml", "masquerade: true", "masquerade: false", "values.masquerade defaults to true"},
 	{"metrics", "docs/metrics.md", "`weir_identities`", "`weir_identity_count`", "gone: weir_identities"},
-	{"commands", "cli/cmd/demo.go", `"demo FOLDER"`, `"show FOLDER"`, "gone: weir lab demo"},
+	{"commands", "cli/cmd/demo.go", `"demo DIR"`, `"show DIR"`, "gone: weir lab demo"},
 	{"commands", "proxy/cmd/root.go", `"stay"`, `"remain"`, "gone: weir-proxy --stay"},
 	{"commands", "proxy/cmd/root.go", "10*time.Minute", "9*time.Minute", "--drain (default 10m0s)"},
 	{"settings", "daemon/cmd/config.go", `"socket-group"`, `"api-group"`, "gone: key socket-group"},

@@ -41,8 +41,9 @@ func TestCommandsOfThePagesAsRoot(t *testing.T) {
 	}
 }
 
-// beforeExamples provides all that the examples assume: an agent, a folder "policies" and recorded flows.
+// beforeExamples provides all that the examples assume: an agent, a folder "policies", a policy to apply, and recorded flows.
 const beforeExamples = `cp -r examples/shop policies
+echo '{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: closed, namespace: test}, spec: {podSelector: {}}}' > closed.yaml
 weir lab up examples/shop
 export WEIR_SOCKET_PATH=/run/weir-lab/run/weir.sock
 weir monitor -o json > flows.jsonl &
