@@ -28,7 +28,7 @@ func (c *Config) chainedFlags(fs *pflag.FlagSet) {
 	fs.BoolVar(&s.AuditProxy, "chained-audit-proxy", false,
 		"with --chained, use the proxy for the HTTP, TLS and DNS rules of audited pods too; it refuses malformed requests")
 	fs.StringSliceVar(&c.netnsDirs, "chained-netns-dirs", []string{"/var/run/netns"},
-		"with --chained, folders in which the runtime mounts the pods' network namespaces")
+		"with --chained, directories in which the runtime mounts the pods' network namespaces")
 }
 
 // chainedModules returns the modules that only chained mode has.

@@ -36,7 +36,7 @@ func (c *Config) clusterFlags(fs *pflag.FlagSet) {
 	c.exposure.flags(fs)
 	c.egress.flags(fs)
 	fs.BoolVar(&c.SocketLB, "socket-lb", false, "balance Services for the node's own processes and hostNetwork pods too, by hooks on their sockets; not needed beside kube-proxy")
-	fs.StringVar(&c.CgroupRoot, "cgroup-root", "/sys/fs/cgroup", "with --socket-lb, the root of the host's cgroup v2 hierarchy, or the folder that has it as unified")
+	fs.StringVar(&c.CgroupRoot, "cgroup-root", "/sys/fs/cgroup", "with --socket-lb, the root of the host's cgroup v2 hierarchy, or the directory that has it as unified")
 }
 
 // validateCluster completes c.cluster and c.services. The pools must have been parsed.

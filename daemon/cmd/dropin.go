@@ -29,11 +29,11 @@ func (s *dropInSettings) flags(fs *pflag.FlagSet) {
 		"with --chained, write a copy of the other plugin's CNI configuration instead of a drop-in, "+
 			"which containerd reads only from 2.1 on; with --cni-host-root and without this setting, the runtime's version decides")
 	fs.StringVar(&s.binDir, "cni-bin-dir", "",
-		"with --chained, the runtime's folder of plugins, into which the agent copies the weir-cni beside it; "+
+		"with --chained, the runtime's directory of plugins, into which the agent copies the weir-cni beside it; "+
 			"it joins a network only if that network's plugins are there; empty: no copy and no check")
 	fs.StringVar(&s.hostRoot, "cni-host-root", "",
-		"with --chained, where the agent sees the node's root folder, with --cni-conf-dir and --cni-bin-dir below it; "+
-			"it then asks containerd, whose folders replace /etc/cni/net.d and /opt/cni/bin; empty: it does not ask")
+		"with --chained, where the agent sees the node's root directory, with --cni-conf-dir and --cni-bin-dir below it; "+
+			"it then asks containerd, whose directories replace /etc/cni/net.d and /opt/cni/bin; empty: it does not ask")
 }
 
 func (c *Config) validateDropIn(fs *pflag.FlagSet) error {

@@ -25,7 +25,7 @@ func (c *Config) encryptionFlags(fs *pflag.FlagSet) {
 	fs.DurationVar(&s.Grace, "encryption-grace", 10*time.Minute,
 		"with --encryption, how long a former key stays in force for a node that takes no part in a rotation, or whose key has vanished from the store")
 	fs.StringVar(&c.publicKeyDir, "public-key-dir", "",
-		"with --encryption, a folder that all nodes share, for their public keys; empty: the API server has them, or else etcd")
+		"with --encryption, a directory that all nodes share, for their public keys; empty: the API server has them, or else etcd")
 }
 
 // validateEncryptionMode runs first, because the mode implies the tunnel.

@@ -20,7 +20,7 @@ type Observer struct {
 func (o *Observer) flags(set *pflag.FlagSet) {
 	set.StringVar(&o.Socket, "hubble-socket-path", "", "unix socket of the gRPC API for flows (default hubble.sock beside socket-path)")
 	set.StringVar(&o.Address, "hubble-listen-address", "", "IP:PORT of the gRPC API for weir-relay, usually [::]:4244; needs hubble-tls-dir; empty: only the socket")
-	set.StringVar(&o.Certificates, "hubble-tls-dir", "", "folder with ca.crt, tls.crt and tls.key for mutual TLS at hubble-listen-address")
+	set.StringVar(&o.Certificates, "hubble-tls-dir", "", "directory with ca.crt, tls.crt and tls.key for mutual TLS at hubble-listen-address")
 }
 
 func (o *Observer) validate(restSocket string) error {

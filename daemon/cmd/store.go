@@ -30,7 +30,7 @@ func (s *sharedStore) flags(fs *pflag.FlagSet) {
 	fs.StringVar(&s.kind, "identity-store", "local", "where identity numbers and the addresses of other nodes' pods come from: local (this node's own numbers, and Pod objects), etcd, or crd (the API server; needs weir-operator --own-kinds)")
 	fs.BoolVar(&s.keepLocal, "keep-local-store", false, "ignore identity-store on a node that has so far used only the store local; the manifest sets this, so that an upgrade keeps the store")
 	fs.StringSliceVar(&s.etcd.Endpoints, "etcd-endpoints", nil, "with --identity-store=etcd, the URLs of etcd: https://HOST:PORT; on this machine also http://127.0.0.1:PORT or unix:///PATH")
-	fs.StringVar(&s.etcd.Certificates, "etcd-certificates", "", "folder with ca.crt, tls.crt and tls.key for etcd")
+	fs.StringVar(&s.etcd.Certificates, "etcd-certificates", "", "directory with ca.crt, tls.crt and tls.key for etcd")
 }
 
 // storeKind is the store that this node uses.

@@ -52,7 +52,7 @@ ipam: kubernetes
 # Not set: an upgrade keeps the store, and a new installation usually gets crd; see docs/kubernetes.md.
 # identityStore: crd
 
-# In chained mode, each agent replaces these two defaults by the folders that its containerd uses. Any other value wins.
+# In chained mode, each agent replaces these two defaults by the directories that its containerd uses. Any other value wins.
 cni:
   binDir: /opt/cni/bin
   confDir: /etc/cni/net.d

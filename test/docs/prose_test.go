@@ -30,6 +30,8 @@ var homes = []struct{ fact, pattern, page string }{
 	{"the port of the tunnel", `\b8472\b`, "routing.md"},
 	{"the port of the speakers", `\b7947\b`, "load-balancers.md"},
 	{"the source of a pod that calls itself", `169\.254\.42\.1`, "services.md"},
+	{"the default of ipcache-entries", `\b512,000`, "node.md"},
+	{"the number of identities", `\b65,280`, "cluster.md"},
 	{"the threshold of memory-limit", `\b90 %`, "cluster.md"},
 }
 
