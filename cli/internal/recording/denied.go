@@ -17,6 +17,7 @@ import (
 )
 
 // FillRequest gives a request the agents' history, and their policies after the files are applied.
+// So a second run with the same files adds nothing, even before the user applies them.
 func (a Agents) FillRequest(ctx context.Context, request *denials.Request, files PolicyFiles) (err error) {
 	// Selectors are chosen among all recorded pods, so the query has no time and no namespace.
 	if request.Record, err = a.History(ctx, Query{review: true}); err != nil {

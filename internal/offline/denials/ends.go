@@ -21,6 +21,8 @@ func (p *planner) denyingEnds(d denial) (ends []*explain.Judgement) {
 			continue
 		}
 
+		// A saved history may come without all policies. So an end that the known ones leave open counts too, but only if it has
+		// recorded a denial.
 		unexplained := !p.Complete && d.Outcomes[j.Direction] != "" && j.Decider().Kind == types.KindNotIsolated
 		if j.Verdict != types.Allow || unexplained {
 			ends = append(ends, j)

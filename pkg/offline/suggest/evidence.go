@@ -66,6 +66,7 @@ func (e *evidence) isBrief() bool {
 }
 
 // commentOn says who the peers of a rule are, and how often they were seen. Notes follow in lines of their own.
+// So an outside host keeps its name there, even if a NetworkPolicy must allow it by its address.
 func (r rule) commentOn(peers []end, dir types.Direction) string {
 	if r.comment != "" {
 		return r.comment
