@@ -5,8 +5,7 @@
 // Check starts a client and a server on each node that has an agent. Each client downloads a file from the servers,
 // directly and through a Service, and tries a port that a NetworkPolicy denies. For each cell with the wrong result,
 // the flows of both agents tell where the connection ended.
-//
-// The report names the rule that dropped such a connection, or else the last place where it was seen.
+// The report names the rule that dropped it, or else the last place where it was seen.
 //
 // # Neighbours
 //

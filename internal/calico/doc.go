@@ -5,10 +5,6 @@
 // labels, so Selector.Matches decides about it at once. For pods, Selector.Terms gives alternatives that
 // pkg/labels can match. Input lists what a reader could not judge, so that a comparison can name its changes.
 //
-// The agent or chart of Weir, Cilium, Antrea, OVN, kube-router or Weave Net is a sign that nothing enforces these
-// policies. Those of flannel, kindnet and the AWS VPC CNI, and Cilium's policies, are a sign only if the input does not
-// install Calico too.
-//
 // # Neighbours
 //
 // pkg/policy/k8s decodes the objects and translates the policies, pkg/filesource collects them, and pkg/policy

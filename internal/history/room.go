@@ -16,6 +16,7 @@ const (
 
 // MemoryShare returns the bytes that a table may take: a quarter of the Go runtime's memory limit, or 0 if there is none.
 // The rest is for the program, for trimming and answering, and for garbage.
+// That limit is GOMEMLIMIT, or in an agent three quarters of what the BPF maps leave of the cgroup's limit.
 func MemoryShare() int {
 	if limit := debug.SetMemoryLimit(-1); limit < math.MaxInt {
 		return max(1, int(limit/4))
@@ -83,6 +84,7 @@ func (t *Table) fit(rows []*Row, free room) []*Row {
 	var kept []*Row
 	for _, rank := range byRank(rows) {
 		rank = t.widenLargest(rank, free)
+		// The oldest rows come first, so the largest namespaces and workloads lose their newest ones.
 		slices.SortStableFunc(rank, func(a, b *Row) int { return a.First.Compare(b.First) })
 		fitting := shareRoom(rank, free.holds(rank), namespaceOf, workloadOf)
 
@@ -108,7 +110,7 @@ func (t *Table) fitDenied(rows []*Row, free room) []*Row {
 	return kept
 }
 
-// widenLargest widens the workloads with the most rows further, until the rows fit.
+// widenLargest widens the workloads with the most rows further, until the rows fit. Their limits shrink to an eighth.
 func (t *Table) widenLargest(rows []*Row, free room) []*Row {
 	excess := free.excess(rows)
 	if excess == 0 {

@@ -41,7 +41,8 @@ func stem(workload string) string {
 // likeName is equal for the runs whose names have the same stem.
 func likeName(e *End) *End { return &End{Workload: e.Namespace() + "/" + stem(e.Workload)} }
 
-// likeLabels is equal only for the runs that differ in nothing but their names.
+// likeLabels is equal only for the runs that differ in nothing but their names. So runs with labels of their own, such as
+// a run's ID, are not merged, and end in rankEarlier.
 func likeLabels(e *End) *End {
 	like := &End{Workload: stem(e.Workload)}
 	selectable := false
@@ -107,7 +108,7 @@ func mergeRuns(rows []*Row) []*Row {
 	return slices.Concat(groups...)
 }
 
-// byRank sorts rows by how likely their connections are to come again.
+// byRank sorts rows by how likely their connections are to come again. A row has the later rank of its two ends.
 func byRank(rows []*Row) (ranked [ranks][]*Row) {
 	lasting := lastingEnds(rows)
 	rankOf := func(e *End) int {

@@ -80,6 +80,7 @@ func (s *Snapshot) runsWeir(charts []func() []string) bool {
 }
 
 // otherEngine names an object which shows that the cluster runs something else than Calico; "" if there is none.
+// A plugin that only routes, or a policy of Cilium, shows that only if the input does not install Calico too.
 // A chained Weir leaves the network to another plugin, which may be Calico.
 func (s *Snapshot) otherEngine(charts []func() []string, settings agentSettings) string {
 	seen := s.pluginSightings(charts)

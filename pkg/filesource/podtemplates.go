@@ -95,7 +95,8 @@ func roleBelow(key, role string) string {
 	return key
 }
 
-// isPodTemplate asks for an image or a selector. Without both, a template only patches pods that an operator designs.
+// isPodTemplate reports whether a value is a pod template, as in Knative's Service or OpenShift's DeploymentConfig.
+// It asks for an image or a selector. Without both, a template only patches pods that an operator designs.
 func isPodTemplate(value, holder map[string]any) bool {
 	if value["kind"] != nil {
 		return false

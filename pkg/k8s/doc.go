@@ -1,5 +1,5 @@
 // Package k8s reads pods, policies and the other objects of an agent from a Kubernetes API
-// server. It writes only Weir's own kinds.
+// server. It writes only Weir's own kinds, and Events.
 //
 // # What
 //

@@ -130,6 +130,7 @@ type question struct {
 }
 
 // allowedLater returns for the name of each audited row that of a row which was allowed after it, or stillAudited.
+// Only the same end's verdict counts. This is the only way in which a widened row can be cleared.
 func allowedLater(rows map[string]*history.Row) map[string]string {
 	later := map[string]string{}
 	audited := map[question][]string{}

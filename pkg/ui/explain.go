@@ -105,7 +105,8 @@ func (p *Page) judge(ctx context.Context, q *flowv1.ExplainRequest) (x *flowv1.E
 	return x, err
 }
 
-// remedyFor selects pods as their owners do, where the page has a cluster.
+// remedyFor proposes a policy for a denial. Where the page has a cluster, the policy selects pods by at most the labels of
+// their owner's spec.selector. That is why the UI may list workloads.
 func (p *Page) remedyFor(ctx context.Context, x *flowv1.ExplainResponse) (remedy.Remedy, error) {
 	r, err := remedy.For(x)
 	if err != nil || r.YAML == "" || p.SelectorKeys == nil {

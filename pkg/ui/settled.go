@@ -16,6 +16,7 @@ import (
 )
 
 const (
+	// minReportAge is how long the tags of settled workloads stay before they are renewed.
 	minReportAge = time.Minute
 	// maxSettledRows bounds the memory and time that a viewer can make the server spend on advice.
 	maxSettledRows = 100_000

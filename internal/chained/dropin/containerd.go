@@ -17,6 +17,7 @@ import (
 
 const containerdTimeout = 10 * time.Second
 
+// containerdSockets are those of k3s and RKE2, of MicroK8s and of k0s, and last the usual one.
 var containerdSockets = []string{
 	"/run/k3s/containerd/containerd.sock", // also RKE2
 	"/var/snap/microk8s/common/run/containerd.sock",

@@ -7,8 +7,6 @@
 // A file that names a plugin which the runtime cannot find stops all pods. Neither the name of a platform nor the contents
 // of a folder prove where the runtime looks, so the agent asks containerd, and installs the program itself. With other
 // runtimes it relies on the settings, and on finding the network's plugins in that folder.
-// containerd is asked at its usual socket, and at those of k3s, RKE2, MicroK8s and k0s. Its folders must also have all
-// plugins of the network. Otherwise the warning cni-folders is raised, as it is if max_conf_num rules out a merged copy.
 //
 // # Neighbours
 //

@@ -40,6 +40,8 @@ type Agent struct {
 }
 
 // Connections returns the automatic size. It is a power of two, because the kernel rounds the buckets of a hash up to one.
+// Under a limit, it is halved, down to SmallTable, until full tables fit.
+// An agent keeps an existing larger table while its open connections would crowd the smaller one (pkg/maps/ctmap).
 func (a Agent) Connections() uint32 {
 	wanted := min(max(uint64(a.CPUs)*connectionsPerCPU, usualConnections), a.Memory/memoryPerConnection, mostConnections)
 	n := uint32(1) << (bits.Len64(max(wanted, fewestConnections)) - 1)

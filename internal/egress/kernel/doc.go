@@ -22,14 +22,7 @@
 //   - The routes of a table are disjoint, and keep their MAC. Other destinations or addresses get a new
 //     table, which is filled before a rule names it. Only the gateway changes in place.
 //   - An address of a further device gets a table with that device's routes, and a guard drops it on any other.
-//   - The copies of an address's routing rules match by a mark, because Linux routes before it translates.
-//   - A gateway keeps a free source port. On its own addresses, it avoids the ports of forwarded clients.
-//   - src_valid_mark lets rp_filter accept the outside clients of a selected pod, and
-//     nf_conntrack_tcp_be_liberal lets a gateway take a connection back from another.
-//   - A packet finds the rules of its address and its route by a lookup, so their number costs nothing.
 //   - A pod is in the nftables table while it has a routing rule.
-//   - Pods with the same policies share a routing table.
-//   - An nftables rule lowers the segment size of TCP, so that its packets fit into the tunnel.
 //   - Each connection has a conntrack mark, so the programs for outside traffic leave it to the stack.
 //   - Everything happens in the network namespace of the calling thread.
 //

@@ -50,8 +50,9 @@ func tupleOf(f *ctmap.Flow) nfct.Tuple {
 	return nfct.Tuple{Protocol: f.Protocol, From: f.Initiator, To: f.Responder}
 }
 
-// inUse reports whether an entry that has not expired stands for more than an attempt. Without TCP, an entry expires soon
-// after its last packet, so one with several packets still sends, even if nobody answers.
+// inUse reports whether an entry that has not expired stands for more than an attempt. A TCP connection must be answered,
+// and not closed. Another protocol needs no answer if it has sent several packets: such an entry expires a minute after
+// its last packet, so it still sends.
 func inUse(f *ctmap.Flow) bool {
 	switch protocol := types.Proto(f.Protocol); {
 	case protocol == types.ProtoTCP:
@@ -80,6 +81,8 @@ func (l *Lister) Connections(report func(f *flow.Flow, open, direct bool)) error
 		}
 	}
 
+	// If Weir chooses the backend, the kernel does not store when a pod last called itself. So that call counts as recent for
+	// as long as the pod is a backend.
 	unread := l.services().EachHairpin(func(sent nfct.Tuple) { calls.groups[groupOf(sent)] = true })
 	calls.ReportOwn(func(f *flow.Flow) { report(f, false, false) })
 	return errors.Join(err, unread)
@@ -109,6 +112,7 @@ func (l *Lister) groups(calls Calls) (map[group]uint32, error) {
 			return true
 		}
 
+		// In chained mode, a connection that is older than Weir gets the backend that kube-proxy chose.
 		actual := seen
 		if recorded, ok := realEnds[seen]; ok && f.Opened == 0 {
 			actual = recorded
@@ -172,6 +176,7 @@ func (c Calls) Note(f *ctmap.Flow) {
 }
 
 // ReportOwn reports the calls whose client is among the backends, and empties the collection.
+// Each becomes an egress row whose two ends and addresses are equal.
 func (c Calls) ReportOwn(report func(*flow.Flow)) {
 	for g := range c.groups {
 		backends, _ := c.lister.BackendsOf(g.server)

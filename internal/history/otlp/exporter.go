@@ -78,7 +78,8 @@ func (e *Exporter) Run(ctx context.Context) {
 	e.round(last)
 }
 
-// pause has jitter after a failure, so that the nodes do not return all at once.
+// pause returns the time until the next round, which doubles with each failed one, also if its request is not repeated.
+// It has jitter after a failure, so that the nodes do not return all at once.
 func (e *Exporter) pause() time.Duration {
 	if e.failures == 0 {
 		return interval

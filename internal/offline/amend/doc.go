@@ -5,14 +5,8 @@
 // the texts in memory. Save renders a copy with these edits, and writes them only if the deployed policies then differ
 // in just the way in which the edited documents do. Otherwise it returns a Refusal, which has the rules.
 //
-// If the user gives a file or a plain folder inside a kustomization or a chart, that is rendered too.
-//
-// A file that its kustomization leaves out stays unlisted. Its suggested policies still get rules, which need not be deployed (unlisted.go).
-//
-// A census knows one cluster. So Remove asks what else in the repository uses a file, and keeps a document that may go
-// elsewhere, or whose namespace is unknown (evidence.go).
-//
-// A new policy goes beside the workload's others, or into NAMESPACE/WORKLOAD.yaml, which its kustomization then lists.
+// A census knows only one cluster, but a file may serve several. So Remove takes a rule away only on evidence of what else
+// in the repository uses its file (evidence.go).
 //
 // # Neighbours
 //

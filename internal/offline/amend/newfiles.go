@@ -26,7 +26,8 @@ type newPolicy struct {
 	mayWait  bool // in an unlisted file, with the other suggestions for its workload
 }
 
-// addPolicy puts a policy into the given file, which may be nil, or else into NAMESPACE/WORKLOAD.yaml.
+// addPolicy puts a policy into the given file, which has the workload's others. If that is nil, it makes
+// NAMESPACE/WORKLOAD.yaml, which the kustomization then lists.
 // A clusterwide one goes into the directory of its group of namespaces, with whose name its own ends.
 func (f *Folder) addPolicy(p newPolicy, beside *file) error {
 	heading := "# a new policy, for a file that is deployed to the namespace " + p.Namespace

@@ -71,8 +71,9 @@ func (c *Census) With(pods []*workload.Pod) *Census {
 	return more
 }
 
-// IsObsolete reports whether the pods that a policy was written for are gone. A clusterwide policy, and one that denies,
-// may be meant for pods that come later.
+// IsObsolete reports whether the pods that a policy was written for are gone. A clusterwide policy may be meant for pods
+// that come later, so it always stays. So does a user's policy that denies or only isolates, unless its namespace is
+// deleted.
 func (c *Census) IsObsolete(p *types.Policy) bool {
 	denies := slices.ContainsFunc(p.Rules, func(r types.Rule) bool { return r.Verdict != types.Allow })
 	onlyRestricts := denies || !slices.ContainsFunc(clauses.Of(p), clauses.Clause.Allows)

@@ -9,6 +9,4 @@
 //   - In a namespace that exists, it must name a workload. A rule for all pods, or for a label by which pods opt in, stays.
 //
 // Package amend removes the rules.
-//
-// A user's policy that denies or only isolates stays, unless its namespace is deleted. A clusterwide policy always stays.
 package census

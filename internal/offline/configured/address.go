@@ -11,7 +11,8 @@ import (
 // unknown stands for the value of a variable that cannot be read. No host has it.
 const unknown = "\x00"
 
-// Address is text that may name a server.
+// Address is text that may name a server. It counts if it is in a URL, has the form host:port, names a Service with its
+// namespace, or stands under a key such as DB_HOST.
 type Address struct {
 	Host       string // in lower case
 	Port       uint16 // 0: none is given
@@ -187,7 +188,7 @@ func (k key) wordsIn(text string) (found []Address) {
 	return found
 }
 
-// MayBeOutside reports whether a pod may call the host, given that it is no Service.
+// MayBeOutside reports whether a pod may call the host, given that it is no Service. A link for browsers is no call.
 func (a Address) MayBeOutside() bool {
 	if !a.IsMarked || a.ForBrowsers {
 		return false

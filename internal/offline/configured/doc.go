@@ -4,9 +4,6 @@
 // addresses also live in code, Secrets and databases. So they cause warnings, and a rule only on request.
 // The inventory resolves them to Services.
 //
-// An address counts if it is in a URL, has the form host:port, names a Service with its namespace, or stands under a
-// key such as DB_HOST. Links for browsers and the workload's own public name cause no warning.
-//
 // # Rules
 //
 // No Secret is read. Of a value, only host and port leave this package, and text that may be a password is never taken for either.

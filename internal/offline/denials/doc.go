@@ -7,12 +7,8 @@
 // For "weir policy learn", Request.Opening writes the policy that lets a workload's calls pass, and Request.Learn
 // treats these calls as denials.
 //
-// Package placement chooses the kind of each rule. An end also gets a rule if only the NetworkPolicies alone deny
-// there, unless the cluster is known to have no other engine. With a saved history, an end that the known policies do
-// not isolate gets a rule only if it has recorded a denial.
-//
-// "weir policy suggest --denied" judges by the policies in force together with those of --into, so a second run adds
-// nothing.
+// Package placement chooses the kind of each rule. Another plugin may enforce the NetworkPolicies too, so a call needs
+// rules for both engines (ends.go).
 //
 // # Neighbours
 //

@@ -31,7 +31,8 @@ func (p *planner) denyingEnds(d denial) (ends []*explain.Judgement) {
 	return ends
 }
 
-// blockedEnds returns the verdicts of the ends at which the NetworkPolicies alone deny, unless nothing but Weir enforces them.
+// blockedEnds returns the verdicts of the ends at which the NetworkPolicies alone deny. These ends get a rule too, unless
+// the cluster is known to have no other engine.
 func (p *planner) blockedEnds(d denial) []*explain.Judgement {
 	if p.Engine.IsAbsent {
 		return nil

@@ -169,6 +169,7 @@ func (inv *Inventory) resolve(call *Call, m configured.Mention) bool {
 	call.Host = strings.TrimSuffix(m.Host, ".")
 	call.Port = cmp.Or(m.Port, m.SchemePort)
 
+	// A workload that is told its own public name does not call it.
 	isOwnPublicName := func(r route) bool {
 		return slices.Contains(r.hosts, call.Host) && slices.ContainsFunc(inv.targetsOf(r.service, 0), isClient)
 	}

@@ -43,6 +43,7 @@ func (inv *Inventory) Unseen(connections []*traffic.Connection, namespace string
 			list = append(list, warnings.Warning{Kind: warnings.IdleCronJob, Subject: subject, Text: text, Namespace: at.namespace})
 		case isIdle && !called[at] && !wasCalled[at]:
 			list.AddOf(at.namespace, warnings.NotRun, at.String())
+		// One pod shows no calls between replicas. A StatefulSet or an operator's database will make them once it has a second.
 		case hasPeers[at]:
 		case at.is("StatefulSet") && o.isSingle:
 			list.AddOf(at.namespace, warnings.SingleReplica, at.String())

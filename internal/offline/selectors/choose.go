@@ -126,7 +126,8 @@ func (c *choice) candidates() set {
 	return shared.where(func(key, value string) bool { return fixed.has(key, value) || c.first.naming.has(key, value) })
 }
 
-// start returns the labels that name the workload.
+// start returns the labels that name the workload. Without a naming label, it takes those whose value is in the pod's
+// name.
 func (c *choice) start() set {
 	start := c.lasting.where(c.own.common(naming).has)
 	if len(start) == 0 {

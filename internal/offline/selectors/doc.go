@@ -5,13 +5,7 @@
 // from its neighbours. It judges a label by its value and by the other pods, and has no list of
 // keys for each controller: such a list would always lack the next controller.
 //
-// The naming labels are those of IsNamingKey and those whose value is the owner's name, or else those whose value is in
-// the pod's name. A label is a last resort if its value looks generated, holds the pod's name, or is a role or a track,
-// if its key names a node or a zone, or if only some pods have it. Keys for versions, revisions and hashes are left out.
-// Of the naming labels, those by which the controller and the called Services select the pods come first.
-//
-// Pods with the same naming labels are also one workload if they have the same connections, or stand behind a Service
-// that was called. The name of a Job is left out of selectors.
+// pod.go judges each label of one pod, group.go joins the pods that are one workload, and choose.go builds the selector.
 //
 // # Neighbours
 //

@@ -30,7 +30,8 @@ type Service struct {
 // Options overrule the evidence for some label keys.
 type Options struct{ Ignore, Keep []string }
 
-// Ignores reports whether a key is used only for a pod that has no other.
+// Ignores reports whether a key is used only for a pod that has no other. That holds for the keys of versions, revisions
+// and hashes, and for the name of a Job.
 func (o Options) Ignores(key string) bool {
 	changes := history.IsReleaseKey(key) || history.IsJobKey(key)
 	return (changes || slices.Contains(o.Ignore, key)) && !slices.Contains(o.Keep, key)
@@ -112,6 +113,8 @@ func (p *pod) hasTemplate() bool {
 	return slices.Contains([]string{"Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "CronJob", "Job"}, p.ownerKind)
 }
 
+// mayChange reports whether the next pod may have another value: it looks generated, holds the pod's name, is a role or a
+// track, or its key names a node or a zone. Such a label is a last resort.
 func (p *pod) mayChange(key, value string) bool {
 	// A pod that a person has named often has that name as its label.
 	namedByHand := p.Owner == "" && (namingKey.MatchString(key) || key == "run")
@@ -140,6 +143,7 @@ func (p *pod) isState(key, value string) bool {
 	return len(parts) == 1 && (isTrack || slices.Contains(stateWords, last)) && !hasWords(p.Name, value)
 }
 
+// isNaming reports whether a label names the workload: by a key of IsNamingKey, or by the owner's name as its value.
 func (p *pod) isNaming(key, value string) bool {
 	return value != "" && (namingKey.MatchString(key) || (value == p.ownerName && !p.namesPart(key, value)))
 }

@@ -26,6 +26,7 @@ import (
 const (
 	Cut      = "cut"
 	Reset    = "reset"
+	// Unjudged is a connection whose verdict depends on something that the record lacks, such as a pod's address.
 	Unjudged = "unjudged"
 )
 

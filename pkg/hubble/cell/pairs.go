@@ -20,6 +20,7 @@ const (
 // both ends of a packet between two local pods, and reports a drop last. So such a verdict
 // waits for the packet's second event, and later flows queue behind it to keep their order.
 // There is no second event if the other end is quiet, or keeps its verdict on an open flow.
+// If the event of the drop is lost, the allow keeps its flow.
 type pairs struct {
 	put func(flow.Flow)
 

@@ -48,7 +48,8 @@ func (p *Parser) Access(a wire.Access) flow.Flow {
 	return f
 }
 
-// Answer remembers the names in a DNS answer that went straight to a pod.
+// Answer remembers the names in a DNS answer that went straight to a pod. The kernel passes it on only if the pod has
+// asked that server. Such answers use no share of drops or verdicts, and those that are left out do not count as lost.
 func (p *Parser) Answer(endpoint uint16, client netip.Addr, at time.Time, message []byte) {
 	if pod, answer := p.ends.ofEndpoint(client, endpoint, time.Now()), dnswatch.Parse(message); pod != nil && answer != nil {
 		p.names.learn(pod, answer, at)

@@ -7,13 +7,6 @@
 // address may belong to another pod, and the rule's number may be forgotten. It also
 // makes the flows for ended connections, for requests of the proxy, and for changes of the agent.
 //
-// Under load, a connection may be read before its lookup through the proxy. It then has only the exact names of toFQDNs
-// rules. Watched DNS answers use no share of drops or verdicts, and those that are left out do not count as lost. An
-// allow that the other end overruled keeps its flow if the event of the drop is lost.
-//
-// A watched DNS answer counts only if it comes from a server that the pod has asked.
-// When the cache of answers is full, the pods with the most answers lose theirs first.
-//
 // # Neighbours
 //
 // Takes events from package monitor; its flows go to hubble/ring. It gets changes of

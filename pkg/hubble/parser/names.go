@@ -113,7 +113,8 @@ func (p *Parser) NamesOf(endpoint uint16, pod string, addr netip.Addr) []string 
 	return slices.Clone(a.names)
 }
 
-// name adds the names to the destination of a connection that began at a time.
+// name adds the names to the destination of a connection that began at a time. Under load, a connection may be read before
+// its lookup through the proxy. It then has only the exact names of toFQDNs rules.
 func (n *dnsNames) name(f *flow.Flow, at time.Time) {
 	to := &f.Destination
 	if !n.used.Load() || to.Pod != "" {

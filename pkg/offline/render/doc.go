@@ -4,8 +4,6 @@
 //
 // Text, Lab, CSV, Markdown, Dot, SVG and HTML write tables. DiffText and DiffMarkdown write
 // a difference with its summary, in which the most dangerous changes come first.
-// Connections newly allowed from outside precede the pods that lose their isolation. Connections newly allowed to the
-// outside come later, then those inside the cluster, and then new denials.
 //
 // Connections that change in the same way share a line, which is followed by the rules of the end whose verdict
 // changed.

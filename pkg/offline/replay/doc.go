@@ -7,8 +7,9 @@
 //
 // # Neighbours
 //
-// weir policy diff --replay reads the events. offline/simulate resolves the policies, and
-// policy/explain judges.
+// cli/cmd and cli/internal/recording give it the traffic of weir policy diff --replay and unused. Packages suggest,
+// denials, staged, settled and blocked judge the rows of a history with it (rows.go). offline/simulate resolves the
+// policies, and policy/explain judges.
 //
 // # Rules
 //

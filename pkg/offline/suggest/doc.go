@@ -15,33 +15,10 @@
 // A coarse namespace gets one policy instead (coarse.go), whose rules join the flows of its workloads. The earlier
 // suggestions decide which namespaces are coarse (levels.go).
 //
-// For a group of namespaces, selectors leave out the labels that contain a namespace's name or number, such as
-// app.kubernetes.io/instance: pr-101. A range of random ports gets a margin at both ends. No margin suffices for a
-// server that counts upwards, so consecutive ports get only a warning, and ports used in rising order get a range and
-// a warning.
-//
-// A port counts as random if it is 10000 or higher and was used for less than a minute. Three such ports of one peer
-// get a warning, and ten a range. A client on the pod's own node is taken for the kubelet if it used no cluster IP, and
-// the port has a probe or the pod's probes are unknown.
-//
-// Between pods, an undeclared port of the ephemeral range gets a warning, and a second one that whole range (ephemeral.go).
-//
-// A label that the user has ignored stays so in its namespace, by an annotation of the policies (ignored.go).
-//
-// Port ranges that touch are merged, and a name that a pattern covers is left out. A host port that only pods have used
-// is not public. Pods of the same node reach it from the node's bridge, which only the entity world of its family
-// matches.
-//
-// New policies for a folder, or beside shared rules, are CiliumNetworkPolicies, so that no later rule changes their
-// kind. When policies are replaced, one is superseded if its pods have another, or if its kind cannot express its
-// rules. With the objects of a cluster, the warnings leave out workloads that are gone.
-//
-// A scraper calls the same port of at least three workloads, without a Service, and beyond its own namespace. Its line
-// "stays open" has its port and namespaces. Beside shared rules, a NetworkPolicy keeps its own rules for DNS and
-// scrapes, because another plugin may enforce it.
-//
-// If a NetworkPolicy must allow an outside host by its address, the rule's comment has the host's name. The calls that a
-// cluster's objects declare are added even if --keep-label limits the input to the recent flows.
+// A record shows only what has happened, so a rule that is too exact breaks at the next ordinary change. Rules are
+// therefore widened where the record shows such a change coming: for a pod that moves to another node (lasting.go), for
+// ports that change (ports.go, ephemeral.go), for labels that the user ignores (ignored.go), for scrapers (namespaces.go),
+// and for namespaces that come and go (nsgroups.go). Where no rule is sure to last, the user gets a warning (warn.go).
 //
 // # Neighbours
 //

@@ -21,6 +21,7 @@ export function MapView({ now }) {
   const open = useAnswer("open", new URLSearchParams({ since }), 30_000);
   const results = useMemo(() => resultsOf(settled.data), [settled.data]);
 
+  // The switches turn routine connections into marks, and say how many.
   const { edges, marks, kept } = useMemo(() => {
     const recorded = data?.edges.map((e) => ({ ...e, outcome: outcomeOf(e), kind: data.routine[e.flow], ...closedBy(data.closed?.[e.flow]) })) ?? [];
     return applySwitches(withEffects(recorded, unapplied.data), now);
