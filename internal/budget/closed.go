@@ -27,7 +27,8 @@ func Closed(policies []*types.Policy) (closed []*types.Policy) {
 	return closed
 }
 
-// closedPeers never returns nil, which would mean anybody.
+// closedPeers returns the peers of a rule in the closed form of its policy. It never returns nil, which would mean
+// anybody.
 func closedPeers(r types.Rule) []types.Peer {
 	peers := []types.Peer{}
 	matchesInside := false

@@ -118,7 +118,8 @@ func termsOf(r labels.Requirement, negated bool) (terms, error) {
 	return terms{{r}}, nil
 }
 
-// product leaves out the combinations that plainly contradict themselves.
+// product returns the terms that match what both a and b match. It leaves out the combinations that plainly contradict
+// themselves.
 func product(a, b terms) (out terms) {
 	for _, x := range a {
 		for _, y := range b {

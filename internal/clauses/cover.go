@@ -164,7 +164,7 @@ func Expression(r labels.Requirement) metav1.LabelSelectorRequirement {
 	return metav1.LabelSelectorRequirement{Key: r.Key, Operator: operators[r.Operator], Values: r.Values}
 }
 
-// MayOverlap is false only if no pod can match both selectors.
+// MayOverlap reports whether a pod may match both selectors. In doubt it is true.
 func MayOverlap(a, b labels.Selector) bool {
 	excludes := func(one, other labels.Requirement) bool {
 		if one.Operator == labels.DoesNotExist {

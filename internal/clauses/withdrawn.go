@@ -61,7 +61,7 @@ func (c Clause) deniesByDefault() bool {
 	return c.Rule == nil || (c.Rule.Tier == types.TierBaseline && c.Rule.Verdict == types.Deny)
 }
 
-// mayBeIsolated is false if the pods of a lost rule are open anyway.
+// mayBeIsolated reports whether a clause may isolate the pods of a lost rule. If none does, they are open anyway.
 func mayBeIsolated(lost Clause, isolating []Clause) bool {
 	return slices.ContainsFunc(isolating, func(c Clause) bool {
 		return c.Direction == lost.Direction && c.Policy.Nodes == lost.Policy.Nodes && MayOverlap(c.Policy.Subject, lost.Policy.Subject)

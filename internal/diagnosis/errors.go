@@ -25,7 +25,8 @@ func Of(err error) Parts {
 	return Parts{Cause: e.cause.Error(), Fix: e.fix}
 }
 
-// asFixable does not unwrap, because that would lose the words of the wrapper.
+// asFixable returns an error as one that can carry a fix. It does not unwrap, because that would lose the words of the
+// wrapper.
 func asFixable(err error) *fixable {
 	if e, ok := err.(*fixable); ok {
 		return e

@@ -24,7 +24,7 @@ func (p Path) String() string {
 	return "leaves by " + p.Gateway + " as " + p.Source
 }
 
-// WithPolicy also names the policy.
+// WithPolicy describes the path like String, and names its policy if it has one.
 func (p Path) WithPolicy() string {
 	if p.Policy == "" {
 		return p.String()

@@ -103,7 +103,7 @@ func (keys keyring) with(g generation) (next keyring, _ error) {
 	return append(next, privateKey{g, key}), nil
 }
 
-// newest returns 0 if there is no key.
+// newest returns the generation of the last key, or 0 if there is none.
 func (keys keyring) newest() generation {
 	if len(keys) == 0 {
 		return 0

@@ -81,7 +81,7 @@ func (r record) String() string {
 	return string(text)
 }
 
-// newest returns 0 for a record without keys.
+// newest returns the generation of the record's last key, or 0 if it has none.
 func (r record) newest() generation {
 	if len(r.Keys) == 0 {
 		return 0

@@ -24,7 +24,8 @@ func (e *End) Is(entity string) bool { return slices.Contains(e.Labels, "reserve
 // IsUnidentified reports whether an end is a pod, of this cluster or a peer, whose labels the node did not know yet.
 func (e *End) IsUnidentified() bool { return e.Is(UnknownPod) || e.Is(UnknownPeerPod) }
 
-// IsUnknownPod also holds for an end whose identity had no labels.
+// IsUnknownPod reports whether the node did not know the labels of an end. That includes an end whose identity had no
+// labels.
 func (e *End) IsUnknownPod() bool {
 	return (len(e.Labels) == 0 && !e.Forwarded) || e.IsUnidentified()
 }

@@ -24,7 +24,7 @@ func MemoryShare() int {
 	return 0
 }
 
-// bytes leaves out the ends, and the texts of the example, which rows share.
+// bytes estimates the memory of a row. It leaves out the ends and the texts of the example, which rows share.
 func (r *Row) bytes() int { return bytesPerRow + len(r.Request.Name) + len(r.Request.Path) }
 
 func (e *End) bytes() int {

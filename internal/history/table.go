@@ -206,7 +206,7 @@ func (t *Table) replace(rows []*Row) {
 	}
 }
 
-// rebuild also frees the ends that no row uses.
+// rebuild replaces the rows of the table, and frees the ends that none of them uses.
 func (t *Table) rebuild(rows []*Row) {
 	t.set = setOf(rows)
 	maps.DeleteFunc(t.named, func(l lookup, to *End) bool {

@@ -88,7 +88,8 @@ type storedObject struct {
 
 func (s *storedObject) isLost() bool { return s.inForce != nil && s.inForce.object == nil }
 
-// hasGoodVersion is also true of a version that is lost.
+// hasGoodVersion reports whether the version in force is a valid one, and not a closed form. A version that is lost counts
+// too.
 func (s *storedObject) hasGoodVersion() bool { return s.inForce != nil && s.inForce.closed == nil }
 
 // stopsPods reports whether the text has a mistake, no closed form and no good version on this

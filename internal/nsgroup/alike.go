@@ -32,7 +32,8 @@ func CommonOwner(namespace, owner string) string {
 	return kind + "/" + cmp.Or(withoutName(namespace, name), "main")
 }
 
-// CommonLabels leaves out those that name the namespace, because the next one has other values.
+// CommonLabels returns the labels that a pod shares with its like in other namespaces. It leaves out those that contain
+// the namespace's name or number, such as app.kubernetes.io/instance: pr-101, because the next one has other values.
 func CommonLabels(namespace string, all map[string]string) map[string]string {
 	common := maps.Clone(all)
 	maps.DeleteFunc(common, func(_, value string) bool { return withoutName(namespace, value) != value })
@@ -48,7 +49,8 @@ type Namespace struct {
 
 func (n Namespace) stem() string { return serialNumber.ReplaceAllString(n.Name, "") }
 
-// workloads leaves out the runs, whose names never repeat.
+// workloads returns the sorted names by which the workloads are compared with those of other namespaces.
+// It leaves out Jobs, whose names never repeat.
 func (n Namespace) workloads() (common []string) {
 	for _, owner := range n.Owners {
 		if owner != "" && !strings.HasPrefix(owner, "Job/") {

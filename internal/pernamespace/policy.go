@@ -118,7 +118,8 @@ func (l Levels) Has(level Level) bool {
 
 func isSuggested(p *types.Policy) bool { return strings.HasPrefix(p.Resource.Name, Prefix) }
 
-// isolatesByItself is false for the NetworkPolicy of a repair, which selects only pods that one of the user's isolates.
+// isolatesByItself reports whether a policy isolates pods in its own right. The NetworkPolicy of a repair does not,
+// because it selects only pods that one of the user's isolates.
 func isolatesByItself(p *types.Policy, all []*types.Policy) bool {
 	for _, dir := range []types.Direction{types.Ingress, types.Egress} {
 		isolatedAnyway := func(own *types.Policy) bool {

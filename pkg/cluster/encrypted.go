@@ -83,7 +83,8 @@ func (t encrypted) setUp(ctx context.Context, c *Cluster, r *upkeep.Result) {
 	t.vxlan.setUp(ctx, c, r)
 }
 
-// encryptedNode has no prefixes if the tunnel does not lead to the node.
+// encryptedNode describes a node for package encryption. The result has no prefixes if the tunnel does not lead to the
+// node.
 func encryptedNode(n Node, local []netip.Addr) encryption.Node {
 	node := encryption.Node{Name: n.Name, Lost: n.Cluster == "" && strings.HasPrefix(n.Name, lostPrefix), PeerRecord: n.PublicKeys}
 	for _, p := range n.Paths {

@@ -142,7 +142,8 @@ func (c *Cluster) probeSenders(drops []ruleset.Drop, neighbours map[netip.Prefix
 	}}
 }
 
-// expireSenders also removes those that are a neighbour's own MAC.
+// expireSenders forgets the further senders that have not replied for long, or whose node is no longer a neighbour.
+// It also removes those that are a neighbour's own MAC.
 func (c *Cluster) expireSenders(neighbours map[netip.Prefix]*Path, now time.Time) {
 	maps.DeleteFunc(c.senders, func(s sender, last sighting) bool {
 		p := neighbours[s.Prefix]

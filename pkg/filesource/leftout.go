@@ -43,7 +43,8 @@ func leftOutIn(j joined) (all []LeftOut) {
 	return all
 }
 
-// takeLeftOut also marks the snapshot as partial if a controller is not known, because it may make further pods.
+// takeLeftOut lists the objects that were left out, and warns of pod templates without a selector.
+// It marks the snapshot as partial if a controller is not known, because that may make further pods.
 func (s *Snapshot) takeLeftOut(j joined) (warnings []source.Problem) {
 	s.LeftOut = leftOutIn(j)
 	s.Partial = slices.ContainsFunc(s.LeftOut, func(l LeftOut) bool { return len(l.templates) > 0 })

@@ -131,7 +131,8 @@ func (r *ResolvedRule) matchesBackend(b standin.Backend, proto wtypes.Proto) boo
 	})
 }
 
-// needsCopy is false if the rule allows a frontend as it is written. Its server names would need a lookup then.
+// needsCopy reports whether a rule needs a copy for a frontend. One that allows the frontend as it is written does not,
+// unless it has server names, which would then need a lookup.
 func (r *ResolvedRule) needsCopy(f workload.Frontend) bool {
 	hasServerNames := r.L7 != nil && r.L7.Parser == types.ParserTLS
 	return hasServerNames || !r.hasPort(f.Proto, f.Addr.Port()) || !r.selectsAddress(f.Addr.Addr())

@@ -185,7 +185,8 @@ func endOf(e *history.End) *flow.End {
 	return &flow.End{Identity: id, Labels: ls, Workload: e.Workload, Names: e.Names}
 }
 
-// flowEnd also takes an end that the record lacks, such as a further backend of a Service.
+// flowEnd converts an end of the history to that of a flow. It also takes one that the record lacks, such as a further
+// backend of a Service.
 func (s *snapshot) flowEnd(e *history.End) flow.End {
 	if known := s.ends[e]; known != nil {
 		return *known

@@ -37,7 +37,7 @@ type frontend struct {
 
 func (x Explainer) translates(a target.Answer) bool { return x.frontendOf(a) != nil }
 
-// frontendOf returns nil if the destination of an answer is what it seems.
+// frontendOf returns the frontend of a Service or the host port at the destination of an answer, or nil if there is none.
 func (x Explainer) frontendOf(a target.Answer) *frontend {
 	e := a.Explanation
 	if x.Frontends == nil || !e.Proto.HasPorts() || hasOwnNetwork(a.To) {

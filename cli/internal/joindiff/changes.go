@@ -139,7 +139,7 @@ func bit(b bool) int {
 	return 0
 }
 
-// read leaves out Calico's policies, which no agent enforces.
+// read returns the pods and policies of the cluster. It leaves out Calico's policies, which no agent enforces.
 func (c Cluster) read() (simulate.Sketch, error) {
 	documents, err := repo.WithoutLines(c.Objects, c.Name)
 	if err != nil {

@@ -110,7 +110,8 @@ func mayBeUnknown(subject string, unread []kubeclient.Unread, err error) (warnin
 	return warnings
 }
 
-// AsCluster leaves out the policies that exclude names. A kind of policy that was not read is a gap, unless it is in skipKinds.
+// AsCluster returns the objects as the input of a workspace, without the policies that exclude names.
+// A kind of policy that was not read is a gap, unless it is in skipKinds.
 func (o Objects) AsCluster(exclude, skipKinds []string) (*workspace.Cluster, error) {
 	documents, err := repo.WithoutLines(o.Text, workspace.PrintableName(o.Name))
 	if err != nil {

@@ -303,8 +303,9 @@ func (s *side) readServers(ctx context.Context) error {
 	return err
 }
 
-// servesOthers is false for the user's own machine, as with kind. It is also false for a URL with a path,
-// which is that of a proxy such as Rancher's, and takes no token of a service account.
+// servesOthers reports whether another cluster could use the URL of an API server. It cannot use one on the user's own
+// machine, as with kind. Nor can it use one with a path, which is that of a proxy such as Rancher's, and takes no token of
+// a service account.
 func servesOthers(server string) bool {
 	u, err := url.Parse(server)
 	if err != nil || u.Path != "" {

@@ -50,7 +50,8 @@ func (p *Peer) CheckBothSides(ctx context.Context, here *kubeclient.Client, conn
 	return there
 }
 
-// checkOtherSide returns nil if it cannot reach the peer.
+// checkOtherSide checks whether the peer still reads this cluster, and returns a client for the peer.
+// It returns nil if it cannot reach the peer.
 func (p *Peer) checkOtherSide(ctx context.Context, connect Connect) *kubeclient.Client {
 	var problems []string
 	there, err := connectToPeer(ctx, connect, joinContext(p.object), p.object)

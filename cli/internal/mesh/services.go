@@ -84,7 +84,8 @@ func readServices(ctx context.Context, api *kubeclient.Client, peer string) (all
 	return all, sharedServices(peer, all, backends), cmp.Or(unlisted, err)
 }
 
-// addServices takes nil for a peer that is out of reach.
+// addServices adds the Services that are shared with the peer, and their warnings. there is nil if the peer is out of
+// reach.
 func (p *Peer) addServices(ctx context.Context, here, there *kubeclient.Client) {
 	own, shared, err := readServices(ctx, here, p.Name)
 	if err != nil {

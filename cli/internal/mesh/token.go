@@ -66,7 +66,8 @@ func (s *side) token(ctx context.Context, account string, limit time.Duration) (
 	return secret.Data[corev1.ServiceAccountTokenKey], secret.Data[corev1.ServiceAccountRootCAKey], cmp.Or(err, unread)
 }
 
-// rejects is false if the cluster cannot be asked. The first contact shows the same, but later.
+// rejects reports whether the cluster says that a token is invalid. The first contact shows the same, but later.
+// It is false if the cluster cannot be asked.
 func (s *side) rejects(ctx context.Context, token []byte) bool {
 	review := authenticationv1.TokenReview{Spec: authenticationv1.TokenReviewSpec{Token: string(token)}}
 	err := s.API.Post(ctx, "/apis/authentication.k8s.io/v1/tokenreviews", review, &review)

@@ -23,7 +23,8 @@ const (
 
 type file struct{ path, text string }
 
-// exists ignores spaces and the order of keys, which the installers of other plugins change.
+// exists reports whether the file is on the disk with the wanted JSON. It ignores spaces and the order of keys, which the
+// installers of other plugins change.
 func (f file) exists() bool {
 	var have, want any
 	text, err := os.ReadFile(f.path)

@@ -50,7 +50,8 @@ func (i *Installer) Installed(ctx context.Context) ([]string, error) {
 	return append(files(i.folders().confDir()), i.programs()...), err
 }
 
-// programs also looks into BinDir, which former charts filled on every platform.
+// programs returns the paths of the copies of weir-cni to remove. It also looks into BinDir, which former charts filled on
+// every platform.
 func (i *Installer) programs() (paths []string) {
 	f := i.folders()
 	if i.BinDir == "" || f.root.has("/run/crio/crio.sock") { // CRI-O ends a pod by the plugins that started it

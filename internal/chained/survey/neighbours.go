@@ -60,7 +60,7 @@ func kubeRouterEnforces(pod corev1.PodSpec) bool { return !argumentsOf(pod).isOf
 
 var datedTag = regexp.MustCompile(`:v(\d{8})-`)
 
-// kindnetEnforces is false for the images of kind before 0.24.
+// kindnetEnforces reports whether a pod of kindnet enforces NetworkPolicies. The images of kind before 0.24 do not.
 func kindnetEnforces(pod corev1.PodSpec) bool {
 	return !argumentsOf(pod).isOff("network-policy") && !slices.ContainsFunc(pod.Containers, func(c corev1.Container) bool {
 		date := datedTag.FindStringSubmatch(c.Image)

@@ -115,7 +115,7 @@ func (c *cluster) checkServer(ctx context.Context) {
 	}
 }
 
-// olderThan is false for a version that cannot be read.
+// olderThan reports whether a version precedes the limit. It is false for a version that cannot be read.
 func olderThan(version, limit string) bool {
 	v, err := kubeversion.ParseGeneric(version)
 	return err == nil && v.LessThan(kubeversion.MustParseGeneric(limit))

@@ -121,7 +121,8 @@ func (p *Plan) ExitsOf(pod Pod) (out []*Exit) {
 	return out
 }
 
-// runsOn is also true of a node whose labels are not known, because its pods must not escape.
+// runsOn reports whether the selectors admit the node of a pod. They admit a node whose labels are not known, because its
+// pods must not escape.
 func (p *Plan) runsOn(pod Pod, selectors []labels.Selector) bool {
 	node, known := p.nodes[pod.Node]
 	return len(selectors) == 0 || !known || matchesAny(selectors, node)

@@ -58,7 +58,8 @@ func lazyHost(own []netip.Addr) func() (host, error) {
 	})
 }
 
-// outside leaves out the addresses that Weir has given to lo as the gateways of its pods. No outside host routes them.
+// outside returns the host with only the addresses that may serve outside. It leaves out those that Weir has given to lo
+// as the gateways of its pods, because no outside host routes them.
 func (h host) outside(pools []netip.Prefix) host {
 	h.addresses = slices.DeleteFunc(slices.Clone(h.addresses), func(a device.Address) bool {
 		return slices.ContainsFunc(pools, func(p netip.Prefix) bool { return p.Contains(a.Addr) })

@@ -65,7 +65,7 @@ func (w *trafficWatch) note(t kernel.Traffic, now time.Time) {
 	w.unanswered = unanswered
 }
 
-// problem is empty unless an exit has long been silent in one of its families.
+// problem describes an exit that has long been silent in one of its families. It is empty for any other.
 func (w *trafficWatch) problem(e *exit, now time.Time) string {
 	for link, s := range w.unanswered {
 		if link.Exit == e.ID() && link.Gateway == e.gateway && s.lasts(now) {

@@ -202,7 +202,7 @@ func (d *Device) ensureKey(cfg Config) (changed bool, _ error) {
 	return true, nil
 }
 
-// InUse is false for an empty device of wireguard-go. d may be nil.
+// InUse reports whether the device exists, and is more than an empty one of wireguard-go. d may be nil.
 func (d *Device) InUse() bool {
 	return d != nil && (d.inKernel() || d.state.PrivateKey != wgtypes.Key{})
 }

@@ -254,7 +254,8 @@ func (t *Tracker) inTurns(denied []*history.Row, since time.Time) []*history.Row
 	return rows
 }
 
-// isCurrent is false for a row that was allowed after its last attempt, so that an expired DNS answer does not open it again.
+// isCurrent reports whether a row's last attempt has met the present policies. It is false for a row that was allowed
+// after its last attempt, so that an expired DNS answer does not open it again.
 func (t *Tracker) isCurrent(row *history.Row) bool {
 	former := t.verdicts[row.Key]
 	if former.Review == history.ReviewAllowed && former.attempt.Equal(row.Last) {

@@ -102,7 +102,7 @@ func (e *Exporter) round(ctx context.Context) {
 	e.warn(failure)
 }
 
-// fillQueue also forgets the rows that have left the history.
+// fillQueue queues the rows that have changed since they were last sent. It forgets those that have left the history.
 func (e *Exporter) fillQueue() {
 	var due []*history.Row
 	sent := make(map[history.Key]delivery, len(e.sent))

@@ -167,8 +167,8 @@ func (p *peer) follow(ctx context.Context, group *sync.WaitGroup, client *k8s.Cl
 	t.backends.follow(ctx, group, &p.mu, originals("/apis/discovery.k8s.io/v1/endpointslices"))
 }
 
-// check returns nil if the peer answers and all watches run. A watch alone notices neither a
-// revoked token nor dropped packets.
+// check asks the peer's API server, and returns an error unless it answers and all watches run.
+// A watch alone notices neither a revoked token nor dropped packets.
 func (p *peer) check(ctx context.Context, s session) error {
 	err := k8s.At[object](s.client, nodesPath).Ping(ctx)
 

@@ -186,7 +186,7 @@ func (a *admission) admitNode(of *workload.Peer, spec meshapi.NodeSpec, local []
 	return n, ""
 }
 
-// addresses leaves out the texts that no host can have as its address.
+// addresses parses texts, and leaves out those that no host can have as its address.
 func addresses(texts []string) (out []netip.Addr) {
 	for _, text := range texts {
 		if a, err := netip.ParseAddr(text); err == nil && a.IsGlobalUnicast() && a.Zone() == "" {

@@ -89,7 +89,7 @@ type run struct {
 	overridden map[*parse.ListNode]bool // branches that ran against the values
 }
 
-// render takes nil for a side without the template.
+// render runs the template by a plan. u is nil for a side without the template.
 func (u *unit) render(p plan) *result { return u.run(p, nil) }
 
 func (u *unit) run(p plan, set switches) *result {

@@ -19,7 +19,7 @@ func keyOf(name string) key {
 	return words
 }
 
-// has also takes a plural.
+// has reports whether the key contains one of the words, or its plural.
 func (k key) has(words ...string) bool {
 	return slices.ContainsFunc(k, func(own string) bool {
 		return slices.Contains(words, own) || slices.Contains(words, strings.TrimSuffix(own, "s"))
@@ -28,7 +28,7 @@ func (k key) has(words ...string) bool {
 
 func (k key) last() key { return k[max(0, len(k)-1):] }
 
-// endsIn also finds the word in a name such as PGHOST.
+// endsIn reports whether the key's last word ends in a suffix. So it also finds "host" in PGHOST.
 func (k key) endsIn(suffix string) bool { return len(k) > 0 && strings.HasSuffix(k[len(k)-1], suffix) }
 
 // namesHost reports whether a plain word under this key is a host.
@@ -42,7 +42,8 @@ func (k key) isSecret() bool {
 	return k.endsIn("password") || k.last().has("passwd", "pwd", "secret", "token", "key") || (k.last().has("pass") && !isProxyPass)
 }
 
-// holdsNoCall is true for a listener, a filter such as NO_PROXY, prose and credentials.
+// holdsNoCall reports whether the value under this key is no server that the pod calls. Such values are a listener, a
+// filter such as NO_PROXY, prose and credentials.
 func (k key) holdsNoCall() bool {
 	return k.isSecret() || k.last().has("description", "image") ||
 		k.has("advertise", "advertised", "listen", "bind", "allowed", "trusted", "cors", "no")

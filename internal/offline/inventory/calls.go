@@ -50,7 +50,7 @@ func (c Call) Destination() string {
 	return c.Service + c.Host
 }
 
-// String has no other part of the configured value than host and port.
+// String describes the call and its place for people. Of the configured value, it shows only host and port.
 func (c Call) String() string {
 	text := c.Destination()
 	if c.Port != 0 {

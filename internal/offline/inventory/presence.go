@@ -17,7 +17,7 @@ func (inv *Inventory) NamespaceLabels() map[string]map[string]string {
 	return inv.namespaces
 }
 
-// LacksNamespace is false if the namespaces are not known.
+// LacksNamespace reports whether a namespace is known not to exist. It is false if the namespaces are not known.
 func (inv *Inventory) LacksNamespace(namespace string) bool {
 	_, exists := inv.NamespaceLabels()[namespace]
 	return !exists && len(inv.NamespaceLabels()) > 0 && len(inv.members[namespace]) == 0

@@ -166,7 +166,8 @@ type controller struct {
 	leavesNamespace bool // it has called a backend of another namespace
 }
 
-// mayServe is false for other namespaces if all recorded backends are in its own, as those of a team's frontend are.
+// mayServe reports whether the controller may serve the routes of a namespace. If all its recorded backends are in its
+// own, as those of a team's frontend are, it serves no other.
 func (c controller) mayServe(namespace string) bool {
 	return c.leavesNamespace || c.Client().Namespace == namespace
 }

@@ -15,7 +15,7 @@ var (
 	DefinesPolicy = regexp.MustCompile(`(?i)kind\W+\w*(NetworkPolicy|NetworkSet|CIDRGroup)\b|network_?polic\w*["']? *[:.=+("{]|\bpolicyTypes\b`)
 )
 
-// IsPolicyKind also counts the sets of addresses to which policies refer.
+// IsPolicyKind reports whether a kind is a network policy, or a set of addresses to which policies refer.
 func IsPolicyKind(kind any) bool {
 	name, _ := kind.(string)
 	return strings.HasSuffix(name, "NetworkPolicy") || strings.HasSuffix(name, "NetworkSet") || name == "CiliumCIDRGroup"

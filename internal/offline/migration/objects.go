@@ -106,7 +106,7 @@ func missesTalosDNS(r types.Rule) bool {
 	})
 }
 
-// checkAnnotations also finds those in templates of pods and in the values of charts.
+// checkAnnotations judges Cilium's annotations in an object, also those in templates of pods and in the values of charts.
 func (c *checker) checkAnnotations(owner string, fields map[string]any) {
 	walk("", fields, func(parent, key string, value any) {
 		isCiliums := strings.Contains(key, "cilium.io/") || strings.HasPrefix(key, "io.cilium")

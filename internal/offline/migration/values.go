@@ -35,7 +35,8 @@ func (c *checker) setNumber(path, configKey, helmKey string) {
 	}
 }
 
-// deriveValues also reports what follows from several settings, or from a default of Cilium.
+// deriveValues proposes the values of Weir's chart. It also reports what follows from several settings, or from a default
+// of Cilium.
 func (c *checker) deriveValues() {
 	if len(c.bgpSecrets) > 0 {
 		c.setValue("loadBalancer.bgpSecrets", slices.Compact(slices.Sorted(slices.Values(c.bgpSecrets))))

@@ -196,7 +196,8 @@ func specsOf(o *object) []any {
 	return []any{manifests.PlainValue(manifests.Field(o.Node, "spec")), manifests.PlainValue(manifests.Field(o.Node, "specs"))}
 }
 
-// noteHook also records a policy that is no hook, so that a lost annotation differs from a removed policy.
+// noteHook records the annotations that decide whether a policy is installed. It also records a policy without any, so
+// that a lost annotation differs from a removed policy.
 func (c *cluster) noteHook(o *object) {
 	rules := map[string]any{}
 	for key, value := range chartalone.InstallRules(stringMap(manifests.Field(o.Node, "metadata", "annotations"))) {

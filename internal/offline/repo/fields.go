@@ -58,7 +58,8 @@ func (c *cluster) noteUnreadFields(o *object) {
 	c.noteUnread(o, o.id(""), o.Kind()+" "+o.Name(), unread)
 }
 
-// noteUnread also records an object without such fields, so that a removed field differs from a removed object.
+// noteUnread records the fields of an object that were not read. It also records an object without any, so that a removed
+// field differs from a removed object.
 func (c *cluster) noteUnread(o *object, id, name string, unread map[string]any) {
 	input := OpaqueInput{Name: name, File: o.file, Line: o.Node.Line, Why: UnreadFields}
 	if len(unread) > 0 {

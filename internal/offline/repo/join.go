@@ -114,7 +114,7 @@ func (r *root) isClusterWithGaps() bool {
 	return r.cluster.followed && len(r.cluster.failed) > 0 && r.count((*object).IsWorkload) > 0
 }
 
-// hasObjects is false for the YAML of other programs.
+// hasObjects reports whether the root has Kubernetes objects or gaps, and not only the YAML of other programs.
 func (r *root) hasObjects() bool {
 	return len(r.cluster.gaps) > 0 || slices.ContainsFunc(r.cluster.objects, func(o *object) bool { return o.Text("apiVersion") != "" })
 }
@@ -154,7 +154,8 @@ func (r *root) selectsPodOf(other *root) bool {
 	return false
 }
 
-// isDistinctive is false for labels that the pods of all charts have, because all are rendered under one name.
+// isDistinctive reports whether labels tell the pods of one chart from those of others. The release's name does not,
+// because all charts are rendered under one name.
 func isDistinctive(l labels.Set) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(l)), func(value string) bool { return value != "release-name" && value != "Helm" })
 }

@@ -293,7 +293,8 @@ func (r *root) count(is func(*object) bool) int {
 	return len(ids)
 }
 
-// deploysOthers also counts a chart of deployers, which may need values before it leads anywhere.
+// deploysOthers reports whether the root leads to further objects, as by Flux or Argo CD. A chart of deployers counts too,
+// although it may need values before it leads anywhere.
 func (r *root) deploysOthers() bool {
 	return r.cluster.followed || (r.rank <= rankDeployer && IsChart(r.dir))
 }

@@ -106,7 +106,7 @@ func (u User) named(name string) User {
 	return u
 }
 
-// user takes nil as the deployer of the root's own policies.
+// user returns the User for the policies that one object of a root deploys. deployer is nil for the root's own policies.
 func (t *tree) user(r *root, deployer *object, policies []*object) User {
 	u := User{Name: t.shown(r.dir)}
 	if deployer != nil {

@@ -37,7 +37,8 @@ func (c *choice) doubt() warnings.Warning {
 	return warnings.Warning{}
 }
 
-// isStranger is false for a replica that a node has met before it knew the pod's owner.
+// isStranger reports whether a pod belongs to another workload. A replica that a node has met before it knew the pod's
+// owner does not.
 func (c *choice) isStranger(other *pod) bool {
 	lacksOwner := func(bare, owned *pod) bool {
 		return bare.Owner == "" && owned.hasTemplate() && hasWords(bare.Name, owned.ownerName) && maps.Equal(bare.usable, owned.usable)

@@ -32,7 +32,8 @@ func isRandom(word string) bool {
 
 func isGenerated(word string) bool { return isRandom(word) || counterWord.MatchString(word) }
 
-// isSerial also holds for a single letter, by which some controllers count.
+// isSerial reports whether a word only tells replicas apart: a generated one, or a single letter, by which some
+// controllers count.
 func isSerial(word string) bool { return isGenerated(word) || len(word) == 1 }
 
 // stem returns a name without some words. A first word that has only letters counts as chosen by a person.

@@ -51,7 +51,7 @@ func FindClosed(rows []*history.Row) Closed {
 	return closed
 }
 
-// Has also holds for each request of a closed connection.
+// Has reports whether a connection is closed. Each request of a closed connection is closed too.
 func (closed Closed) Has(c *Connection) bool {
 	if len(closed) == 0 {
 		return false

@@ -103,7 +103,8 @@ func (e Edit) checkUnchanged() error {
 	return err
 }
 
-// commit does not sync the directory, which Windows cannot. After a power cut, each file has its old text or its new one.
+// commit renames a staged file into its place, and notes how to undo that.
+// It does not sync the directory, which Windows cannot. After a power cut, each file has its old text or its new one.
 func (t *transaction) commit(e Edit, s stagedFile) error {
 	from, to := s.temporary, s.target
 	if e.Deletes {

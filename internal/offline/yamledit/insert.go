@@ -85,7 +85,8 @@ func Item(text []byte, document int, path []string, item *yaml.Node) ([]byte, er
 	return nil, ErrNoPlace
 }
 
-// parseTo also returns the mapping at a path. It fails if a change of that mapping would show elsewhere too.
+// parseTo returns the documents of a text, and the mapping at a path in one of them.
+// It fails if a change of that mapping would show elsewhere too.
 func parseTo(text []byte, document int, path []string) (documents []*yaml.Node, mapping *yaml.Node, err error) {
 	if documents, err = Parse(text); err != nil {
 		return nil, nil, err

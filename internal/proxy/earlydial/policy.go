@@ -28,7 +28,7 @@ type Policy struct {
 	recent, older map[pair]bool
 }
 
-// Allows does not wait for unknown rules.
+// Allows reports whether the server may be dialled before the client's first request. It does not wait for unknown rules.
 func (p *Policy) Allows(t guard.Tuple) bool {
 	flow := p.Guard.Flow(t)
 	row, found := flow.Row()

@@ -70,7 +70,8 @@ func (c *client) firstClosed(addrs []netip.Addr, selectors []types.NameMatch) *e
 	return nil
 }
 
-// wait needs no limit of its own: each held answer has a place in the proxy's quota of queries.
+// wait holds an answer back until its addresses are open, or until the deadline.
+// It needs no limit of its own: each held answer has a place in the proxy's quota of queries.
 func (t *Table) wait(ctx context.Context, deadline time.Time, c *client, addrs []netip.Addr, selectors []types.NameMatch) {
 	timeout := time.After(time.Until(deadline))
 	for {

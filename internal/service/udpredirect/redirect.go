@@ -102,7 +102,8 @@ func connected(cookies map[uint64]bool) (map[uint64]nfct.Tuple, error) {
 	return tuples, nil
 }
 
-// write also makes netfilter forget the flows whose rule has changed, because only a first packet meets the rules.
+// write replaces the rules in the kernel. It then makes netfilter forget the flows whose rule has changed, because only a
+// first packet meets the rules.
 func (t *Table) write(ctx context.Context, before, want map[nfct.Tuple]netip.AddrPort) (err error) {
 	if len(want) == 0 {
 		err = Remove(ctx)

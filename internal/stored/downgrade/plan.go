@@ -72,7 +72,7 @@ func Prepare(dataDir, stateDir string) *Plan {
 	return p
 }
 
-// readIndex does not use lastgood.Open, which renames damaged files.
+// readIndex reads the index of sources, and changes no file. So it cannot use lastgood.Open, which renames damaged ones.
 func (p *Plan) readIndex() (index lastgood.Index) {
 	path := p.data("sources/index.json")
 	text, err := readFile(path)

@@ -19,7 +19,7 @@ type Writer struct {
 // NewWriter returns a writer that must be flushed after its last write.
 func NewWriter(to io.Writer) *Writer { return &Writer{buffer: bufio.NewWriterSize(to, 64<<10)} }
 
-// Write never splits data, so that whole lines stay whole.
+// Write buffers data, and sees that it is flushed soon. It never splits data, so that whole lines stay whole.
 func (w *Writer) Write(data []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

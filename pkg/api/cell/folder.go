@@ -34,5 +34,5 @@ func (m asked) scanForPod(ctx context.Context, pod gen.PodRef) {
 	<-ctx.Done()
 }
 
-// mayBeSameUID takes an empty UID for any.
+// mayBeSameUID reports whether two UIDs may be those of one object. An empty UID stands for any.
 func mayBeSameUID(a, b string) bool { return a == b || a == "" || b == "" }

@@ -112,7 +112,7 @@ func (f nodeFilter) checkQdisc() error {
 	return nil
 }
 
-// remove also removes the clsact qdisc with its last filter.
+// remove deletes the filter, and the clsact qdisc if that was its last one.
 func (f nodeFilter) remove() error {
 	found, err := f.find()
 	if found == nil {

@@ -91,7 +91,8 @@ func mayAgree(policies []*types.Policy, r *types.Rule, own, other simulate.Pod) 
 	return !isolated
 }
 
-// portsOverlap takes nil for all ports, and a name that the server lacks for any port.
+// portsOverlap reports whether two lists share a port. Nil stands for all ports, and a name that the server lacks for any
+// port.
 func portsOverlap(a, b []types.Port, server simulate.Pod) bool {
 	span := func(p types.Port) (first, last uint16) {
 		if p.Name != "" {

@@ -161,7 +161,8 @@ func (j detourJudge) direct(from *class) (r reach) {
 	return r
 }
 
-// indirect also adds the numbers of the rules that decide for a pod.
+// indirect judges the way of a client through the Service's address. It adds the numbers of the rules that decide for a
+// pod.
 func (j detourJudge) indirect(from *class, rules *[]int) (r reach) {
 	if j.standIn != nil {
 		return j.throughStandIn(from, rules)

@@ -32,7 +32,8 @@ func parseWorkloadName(text string) (workloadName, bool) {
 	return w, w.kind != ""
 }
 
-// kindOf also takes kubectl's plurals and groups, as in deployments and deployment.apps.
+// kindOf returns the kind of workload that a word names, or "".
+// It also takes kubectl's plurals and groups, as in deployments and deployment.apps.
 func kindOf(word string) string {
 	word = strings.ToLower(word)
 	word = strings.TrimSuffix(word, ".apps")

@@ -214,7 +214,7 @@ func (c calicoTranslator) directions(v *calico.Policy) (governs [2]bool) {
 	return governs
 }
 
-// parse also refuses a selector that cannot be judged, so that the problem names the right field.
+// parse reads a selector. It refuses one that cannot be judged at once, so that the problem names the right field.
 func (c calicoTranslator) parse(text string, of calico.Subject, path string) calico.Selector {
 	s, err := calico.Parse(text, of)
 	if err != nil {

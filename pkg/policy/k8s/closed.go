@@ -122,7 +122,7 @@ func (c *closer) decode(spec any) (Object, error) {
 	return d.Policy()
 }
 
-// try also translates it. The policy is nil if the spec is refused.
+// try decodes and translates the policy with another spec. The second result is nil if the spec is refused.
 func (c *closer) try(spec fields) (Object, *types.Policy) {
 	o, err := c.decode(spec)
 	if err != nil {

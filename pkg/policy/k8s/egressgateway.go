@@ -201,7 +201,7 @@ func (t *translator) egressIP(text string, of *egress.Policy, path string) netip
 	return a
 }
 
-// validInterfaceName is also true of the empty name.
+// validInterfaceName reports whether a name is acceptable for a device. The empty name is.
 func validInterfaceName(name string) bool {
 	forbidden := func(r rune) bool { return r > unicode.MaxASCII || r <= ' ' || strings.ContainsRune("/:\"\\*\x7f", r) }
 	return len(name) <= maxInterfaceName && !strings.ContainsFunc(name, forbidden)

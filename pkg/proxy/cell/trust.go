@@ -78,7 +78,7 @@ func (m trustNeeds) pods() (pods []dnstrust.Pod) {
 	return pods
 }
 
-// policyOf returns nil if the kernel keeps a policy that the agent does not know.
+// policyOf returns the resolved policy of an endpoint, or nil if the kernel keeps one that the agent does not know.
 func (m trustNeeds) policyOf(row *endpoint.Row) *policy.SelectorPolicy {
 	if _, lost := m.Source.Lost(row.Labels); lost {
 		return nil

@@ -99,7 +99,7 @@ func (t *streamTable) removeAbove(last uint32, reason string) {
 
 const connectionEnded = "the connection ended before the answer"
 
-// close also removes the streams that are added later.
+// close removes all streams, also those that are added later.
 func (t *streamTable) close() {
 	t.mu.Lock()
 	t.closed = true

@@ -20,7 +20,8 @@ type tunnelState struct {
 	Status int    `json:"status,omitempty"`
 }
 
-// newTunnel returns nil if the request did not ask for the answer's protocol, or was not allowed to.
+// newTunnel returns the state of the tunnel that an answer opens. It returns nil if the request did not ask for the
+// answer's protocol, or was not allowed to.
 func (e *exchange) newTunnel(answer *http1.Response) *tunnelState {
 	switch {
 	case e.isWebSocket() && answer.Upgrade.Is("websocket"):

@@ -86,7 +86,8 @@ func sparedAnswer(verb, args string, input []byte) (answer []byte, spared bool) 
 	return nil, true // after a failed DEL, the runtime would not call the other plugin, which holds the pod's address
 }
 
-// surelyAudits also reads CNI_ARGS that parseArgs refuses. If those name no namespace, it may be an enforced one.
+// surelyAudits reports whether the pod of a call is certainly not enforced. It also reads CNI_ARGS that parseArgs refuses.
+// If those name no namespace, it may be an enforced one.
 func (c *chainedConf) surelyAudits(args string) bool {
 	_, malformed := parseArgs(args)
 	known := malformed == nil || len(c.EnforceNamespaces) == 0

@@ -167,7 +167,8 @@ func previousAddrs(conf *NetConf, ifName string) (addrs []netip.Addr, err error)
 	return addrs, nil
 }
 
-// delChained does not insist, because an endpoint also goes with its link.
+// delChained asks the agent to delete a pod's endpoint. It waits only briefly, because an endpoint also goes with its
+// link.
 func delChained(ctx context.Context, r *run) error {
 	ctx, cancel := context.WithTimeout(ctx, optionalTime)
 	defer cancel()

@@ -78,7 +78,7 @@ func withoutVisitors(rows []*history.Row) []*history.Row {
 	return rows
 }
 
-// isVisit is false for a client that a policy names by its address.
+// isVisit reports whether the client of a row is just any outside address, which no policy names.
 func isVisit(r *history.Row) bool {
 	isSpecial := func(label string) bool { return !strings.HasPrefix(label, "reserved:world") }
 	return r.From.Prefix.IsValid() && !slices.ContainsFunc(r.From.Labels, isSpecial)

@@ -88,7 +88,7 @@ func claimedAddress(b []byte) netip.Addr {
 	return netip.Addr{}
 }
 
-// ndpBody returns nil unless the packet is a message of that type from the link.
+// ndpBody returns the ICMPv6 message of a packet, or nil unless it has that type and comes from the link.
 func ndpBody(b []byte, messageType byte) []byte {
 	if len(b) < ipv6HeaderLength || b[0]>>4 != 6 || b[ipv6NextHeader] != unix.IPPROTO_ICMPV6 || b[ipv6HopLimit] != ndp.HopLimit {
 		return nil

@@ -181,7 +181,8 @@ func (l *lookup) podsByAddress(namespace string) map[netip.Addr]*workload.Pod {
 	return l.byAddress
 }
 
-// ownerOf does not filter the labels: each key that a policy names counts for identities too.
+// ownerOf returns the pod at an address with the labels by which policies select it.
+// It does not filter them: each key that a policy names counts for identities too.
 func (l *lookup) ownerOf(a netip.Addr, pod *workload.Pod) owner {
 	if pod.HostNetwork {
 		return owner{pod, l.nodeLabels(a, pod.Node)}
