@@ -6,10 +6,6 @@
 // numbers and endpoints of all nodes, and tells the ipcache the labels of each address. A set
 // whose number here differs from that in the store is moved to the shared one, under traffic.
 //
-// If the shared number still belongs to other labels on this node, the set has a provisional one for
-// about 10 seconds. A set that only nodes with another store use has one until one of them changes its
-// store. If two sets claim one number after a loss of data, the later one moves.
-//
 // # Neighbours
 //
 // Calls a store.Store and is its Mirror. identity/cache asks it for shared numbers,

@@ -8,10 +8,6 @@
 // connections. A workload stands for its pods, and a frontend for its backends, each with the source
 // that it sees. A recorded flow is judged with the identities that it had.
 //
-// Host ports come from the Pod objects. A suggested change is tested against each verdict on the way, and against each
-// source that the backend may see. In a recorded flow, a DNS name stands for its address, as far as that is open for
-// the pod. A name that was only watched counts for an audited pod whose DNS rule allows the lookup.
-//
 // # Neighbours
 //
 // Reads the policy repository, the endpoints, the ipcache and the tables of pods and

@@ -84,6 +84,7 @@ func (x Explainer) serviceFrontends(at workload.Frontend, node string) (found []
 	})
 }
 
+// hostPorts returns the host ports at an address. They come from the Pod objects.
 func (x Explainer) hostPorts(at workload.Frontend, node string) (found []*frontend) {
 	if node == "" {
 		return nil

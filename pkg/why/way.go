@@ -173,6 +173,7 @@ func (w way) asJudged(a target.Answer, dir policytypes.Direction) []explain.Expl
 }
 
 // withJointChanges replaces the changes of a judgement, which were searched without the other parts of the way.
+// A suggested change must hold for each verdict on the way, and for each source that the backend may see.
 func withJointChanges(j *explain.Judgement, whole policytypes.Verdict, parts []explain.Explanation) *explain.Judgement {
 	if j == nil {
 		return nil

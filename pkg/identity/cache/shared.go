@@ -13,7 +13,8 @@ import (
 )
 
 // The range of provisional numbers. With a shared store, a set gets one while it has no shared
-// number, or while that number still has another meaning on this node.
+// number, or while that number still has another meaning on this node. The latter takes about 10 seconds.
+// A set that only nodes with another store use keeps a provisional number until one of them changes its store.
 const (
 	minProvisional identity.NumericIdentity = 0xff0000
 	maxProvisional identity.NumericIdentity = 0xffffff
@@ -97,7 +98,8 @@ func (c *Cache) Disagreement() (count int) {
 }
 
 // disagrees reports whether a number is not that of its set in the store. A provisional number
-// agrees while the store has none. n.mu is held.
+// agrees while the store has none. If two sets claim one number after a loss of data, the later one
+// disagrees, and moves. n.mu is held.
 func (n *numbers) disagrees(t *number) bool {
 	if t.id.IsLocal() || n.shared.SetOf(t.id).Equal(t.array) { // the usual case, without the hash that NumberOf needs
 		return false
