@@ -33,7 +33,7 @@ type polls struct {
 	follow followFunc
 	slots  chan struct{} // one for each running feed
 
-	mu      sync.Mutex
+	mu sync.Mutex
 	// All polls of a table must reach the process that holds its feed, so the UI in a cluster has only one replica.
 	waiting map[string]*feed // by token; a feed is absent while a poll reads it
 }

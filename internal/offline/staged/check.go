@@ -24,8 +24,8 @@ import (
 
 // The effects of gen.Disruption.
 const (
-	Cut      = "cut"
-	Reset    = "reset"
+	Cut   = "cut"
+	Reset = "reset"
 	// Unjudged is a connection whose verdict depends on something that the record lacks, such as a pod's address.
 	Unjudged = "unjudged"
 )
