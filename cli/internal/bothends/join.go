@@ -98,11 +98,16 @@ func conclude(e *connection) {
 		e.Verdict = gen.VerdictAllow
 	}
 
+	e.fillAnswer()
+	e.Text = e.answer.String()
+}
+
+// fillAnswer copies the verdict and the gateway, which an outline lacks.
+func (e *connection) fillAnswer() {
 	e.answer.Verdict = string(e.Verdict)
 	if e.Gateway.Policy != "" {
 		e.answer.Gateway = gateway.Path(e.Gateway).WithPolicy()
 	}
-	e.Text = e.answer.String()
 }
 
 func denies(j *gen.DirectionVerdict) bool { return j != nil && j.Verdict != gen.VerdictAllow }

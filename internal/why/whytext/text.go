@@ -14,6 +14,11 @@ const (
 	Unknown = "unknown" // no end denies, but one was not judged
 )
 
+// Participle returns "allowed" for allow and "denied" for deny. Other verdicts, such as "limited", stay as they are.
+func Participle(verdict string) string {
+	return strings.NewReplacer(Allow, "allowed", Deny, "denied").Replace(verdict)
+}
+
 // DeniedForQuery is the reason of an HTTP request that would pass without its query, which flows leave out.
 const DeniedForQuery = `no HTTP rule matches the path together with its query; end the rule's path with (\?.*)?`
 
