@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -82,6 +83,27 @@ func playTranscript(t *testing.T, shared, recorded string) string {
 func onScreen(t *testing.T, args string) (screen string, code int) {
 	screen = testterm.Screen(t, 100, func(terminal *os.File) { code = Execute(strings.Fields(args), terminal, terminal) })
 	return screen, code
+}
+
+func TestOnlyATerminalThatWantsThemGetsColours(t *testing.T) {
+	const table = "policy table ../../examples/shop"
+	t.Setenv("TERM", "xterm")
+	t.Setenv("NO_COLOR", "")
+
+	painted, _ := onScreen(t, table)
+	require.Contains(t, painted, "\x1b[31mI\x1b[0m", "denied is red")
+	require.Contains(t, painted, "\x1b[1;32m.\x1b[0m", "allowed is green")
+	piped, _ := pipeInto(t, os.DevNull, table)
+	require.NotContains(t, piped, "\x1b")
+
+	want := regexp.MustCompile("\x1b\\[[0-9;]+m").ReplaceAllString(painted, "")
+	for name, value := range map[string]string{"NO_COLOR": "1", "TERM": "dumb"} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv(name, value)
+			plain, _ := onScreen(t, table)
+			require.Equal(t, want, plain)
+		})
+	}
 }
 
 // prepareFiles does the step of a line that begins with "copy" or "replace".

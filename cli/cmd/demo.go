@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weirnet/weir/cli/internal/layout"
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/cli/probe"
 	"github.com/weirnet/weir/pkg/client"
@@ -120,7 +121,7 @@ func (a *app) demoEnforced(ctx context.Context, o *labOptions, folder string, wa
 	}
 	fmt.Fprintln(a.out, "== truth table from real packets (. allowed, I denied at ingress, E at egress, B both, - not probed)")
 	if o.brief {
-		fmt.Fprint(a.out, briefTables(p.Tables))
+		fmt.Fprint(a.out, a.briefTables(p.Tables))
 	} else {
 		if err := p.Write(a.out); err != nil {
 			return false, err
@@ -174,7 +175,7 @@ func (a *app) demoRequests(ctx context.Context, l *lab.Lab, folder string) (diff
 		if got != want {
 			differ, comment = true, " DIFFERS: expected "+want
 		}
-		fmt.Fprintln(a.out, strings.TrimSpace(fmt.Sprintf("%-50s %-14s%s", r, got, comment)))
+		fmt.Fprintln(a.out, layout.Wrap(strings.TrimSpace(fmt.Sprintf("%-48s %-11s%s", r, got, comment)), a.width))
 	}
 	return differ, nil
 }
@@ -195,10 +196,11 @@ func (a *app) explainPairs(ctx context.Context, l *lab.Lab, pairs [][2]string, b
 		if err != nil {
 			return err
 		}
+		text := a.explanationText(false, e)
 		if brief {
-			e.Text = briefExplanation(e.Text)
+			text = a.briefExplanation(text)
 		}
-		fmt.Fprintf(a.out, "\n== weir why %s\n%s\n", pair[1], e.Text)
+		fmt.Fprintf(a.out, "\n== weir why %s\n%s\n", pair[1], layout.Wrap(text, a.width))
 	}
 	return nil
 }

@@ -15,8 +15,11 @@
 //
 // A command decides nothing about policy: it prints what the agent answered. Exit
 // codes: 0 success, 1 the answer is "no", 2 no answer: wrong usage, no agent, or
-// another failure. The output never has colours or moving parts, so NO_COLOR needs no
-// code.
+// another failure.
+//
+// A terminal gets the result first, and lines that fit its width (cli/internal/layout). A pipe gets whole lines, and keeps
+// the first and last lines that scripts read. Only the cells of a truth table have colours, and only on a terminal without
+// NO_COLOR or TERM=dumb. testdata/answers records both forms.
 //
 // # Try it
 //

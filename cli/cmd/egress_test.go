@@ -82,7 +82,7 @@ func TestDiffAndGateReportAChangedEgressGateway(t *testing.T) {
 		{name: "no node", old: "role: egress", new: "role: none", want: `now is dropped, because no node matches`},
 		{
 			name: "a new pod", old: "80}\n", new: "80}\n---\n{apiVersion: v1, kind: Pod, metadata: {name: new, labels: {app: billing}}}", opens: true,
-			want: `^default/new -> 203.0.113.0/24 now leaves by n2`,
+			want: `^  2 changes: .*\ndefault/new -> 203.0.113.0/24 now leaves by n2`,
 		},
 		{name: "another name", old: "name: bank", new: "name: partner", want: `^nothing differs`},
 	} {

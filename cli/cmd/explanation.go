@@ -7,16 +7,18 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/cli/internal/bothends"
 	"github.com/weirnet/weir/pkg/client"
 )
 
 // explanationHelp describes the output of "weir policy explain".
-const explanationHelp = "Prints sentences; with -o table one line for each rule, with -o json everything.\nExit code 1 if the connection is denied, or the verdict is \"unknown\"."
+const explanationHelp = "The answer is in sentences. -o table has a line for each rule, and -o json has everything. The exit code is 1 if the " +
+	"connection is denied, or the verdict is \"unknown\"."
 
 // manyHelp describes the ends that stand for many ends.
-const manyHelp = "Either end may also be an outside host, a CIDR, or \"world\" (all addresses outside the cluster). The destination may be a\n" +
-	"Service (svc:NAMESPACE/NAME:PORT; without a port, all its ports) or an Ingress (ing:NAMESPACE/NAME). You then get the answer\n" +
-	"for each backend and each part of the address space. If these differ, the verdict is \"mixed\" and the exit code is 1."
+const manyHelp = "Either end may also be an outside host, a CIDR, or \"world\" (all addresses outside the cluster). The server may be a Service " +
+	"(svc:NAMESPACE/NAME:PORT; without a port, all its ports) or an Ingress (ing:NAMESPACE/NAME). You then get the answer for each " +
+	"backend and each part of the address space. If these differ, the verdict is \"mixed\" and the exit code is 1."
 
 // requestFlags adds the flags that ask about one request on a connection.
 func requestFlags(r *client.Request, c *cobra.Command) *cobra.Command {
@@ -58,9 +60,7 @@ func (a *app) showExplanations(c *cobra.Command, es ...gen.Explanation) error {
 		}
 		err = a.rows("DIRECTION ROLE SAYS RULE PLACE WHY", lines)
 	default:
-		for _, e := range es {
-			fmt.Fprintln(a.out, strings.TrimRight(e.Text, "\n"))
-		}
+		err = a.print(a.explanationText(c.Name() == "explain", es...))
 	}
 	for _, e := range es {
 		if err == nil && e.Verdict != gen.VerdictAllow {
@@ -68,6 +68,20 @@ func (a *app) showExplanations(c *cobra.Command, es ...gen.Explanation) error {
 		}
 	}
 	return err
+}
+
+// explanationText prints explanations in sentences. offline says that no agent has given them.
+func (a *app) explanationText(offline bool, es ...gen.Explanation) (text string) {
+	wording := bothends.Wording{Offline: offline, OnTerminal: a.width > 0}
+	for _, e := range es {
+		text += strings.TrimRight(wording.Text(e), "\n") + "\n"
+	}
+	return text
+}
+
+// failureText prints why an expectation is not met, without a line break at its end.
+func (a *app) failureText(problem string, es []gen.Explanation) string {
+	return strings.TrimRight(problem+"\n"+a.explanationText(true, es...), "\n")
 }
 
 // explanationRows lists, for each direction, the rule that decided, the rules that

@@ -373,6 +373,9 @@ func (a *app) labProbe(ctx context.Context, o *labOptions) error {
 		return err
 	}
 	return a.show(p.Tables, func() error {
+		if a.width > 0 {
+			return a.printProbed(*p, l.HostPodLines())
+		}
 		err := p.Write(a.out)
 		for _, line := range l.HostPodLines() {
 			fmt.Fprintln(a.out, line)

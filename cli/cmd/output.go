@@ -9,6 +9,8 @@ import (
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
+
+	"github.com/weirnet/weir/cli/internal/layout"
 )
 
 // moreFormats is the annotation in which a command lists further values of --output,
@@ -43,8 +45,12 @@ func (a *app) printJSON(v any) error {
 	return enc.Encode(v)
 }
 
-// rows prints lines of cells under a head line, in aligned columns.
+// rows prints lines of cells under a head line, in aligned columns. On a terminal they fit its width.
 func (a *app) rows(head string, lines [][]string) error {
+	if a.width > 0 {
+		_, err := fmt.Fprint(a.out, layout.Table(strings.Fields(head), lines, a.width))
+		return err
+	}
 	w := tabwriter.NewWriter(a.out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, strings.Join(strings.Fields(head), "\t"))
 	for _, line := range lines {

@@ -260,19 +260,20 @@ func (a *app) policyValidate(in *input, args []string) error {
 		answer.Problems = append(answer.Problems, gen.Problem{File: p.File, Line: p.Line, Field: p.Field, Text: p.Text, Warning: p.Warning})
 	}
 	err = a.show(answer, func() error {
+		var evidence strings.Builder
 		for _, p := range problems {
-			fmt.Fprintln(a.out, p)
+			fmt.Fprintln(&evidence, p)
 		}
+		evidence.WriteString(readSummary(snap))
 		wrong := len(source.Errors(problems))
 		line := counts(len(answer.Policies), len(snap.Pods), wrong, "problem")
 		if n := len(problems) - wrong; n > 0 {
 			line += ", " + spell.Count(n, "warning")
 		}
 		if text := notSelected(snap); text != "" {
-			line = text + "\n" + line
+			fmt.Fprintln(&evidence, text)
 		}
-		_, err := fmt.Fprintln(a.out, readSummary(snap)+line)
-		return err
+		return a.printResult(line, evidence.String())
 	})
 	if err == nil && !answer.Valid {
 		return errNo

@@ -24,11 +24,13 @@ type ciFlags struct {
 func (a *app) policyCI() *cobra.Command {
 	f := &ciFlags{}
 	c := f.flags(&cobra.Command{Use: "ci BASE HEAD", Short: "validate, lint, test and diff a change in one run, without an agent", Args: exactArgs(2),
-		Long: "BASE and HEAD are folders or files: the objects before and after a change. The command validates, lints and tests HEAD,\n" +
-			"and compares it with BASE. Exit code 1 if HEAD is not valid, lint has a finding or a test fails; 2 if a step could not do\n" +
-			"its work. Differences are shown, but fail the run only with --fail-on-diff. The reports are also written if the run fails.\n" +
-			"With --new-only, what BASE has too is only counted. weir policy init writes the flags into a file of the repository.\n" +
-			"https://weirnet.github.io/weir/ci/#github-actions has jobs for GitHub Actions and GitLab.\n" + revisionHelp + "\n\n" + offlineHelp,
+		Long: "BASE and HEAD are directories or files with the objects before and after a change. The command validates, lints and tests " +
+			"HEAD, and compares it with BASE.\n\n" +
+			"The exit code is 1 if HEAD is not valid, lint has a finding or a test fails. Differences fail the run only with " +
+			"--fail-on-diff. The exit code is 2 if a step could not do its work. Reports are written in any case.\n\n" +
+			"weir policy init saves the flags in the repository. https://weirnet.github.io/weir/ci/#github-actions has jobs for GitHub " +
+			"Actions and GitLab." + "\n\n" +
+			revisionHelp + "\n\n" + offlineHelp,
 		Example: "  weir policy ci examples/ci/base examples/ci/green --junit weir.xml --sarif weir.sarif --markdown weir.md",
 		RunE:    func(c *cobra.Command, args []string) error { return a.runCI(c, f, args[0], args[1]) }})
 
@@ -61,7 +63,7 @@ func (a *app) runCI(c *cobra.Command, f *ciFlags, base, head string) error {
 
 	err := errors.Join(a.writeReport(f.junit, report.junit), a.writeReport(f.sarif, report.sarif), a.writeReport(f.markdown, report.markdown))
 	if !slices.Contains(files, "-") {
-		err = errors.Join(err, a.show(report, func() error { return report.text(a.out) }))
+		err = errors.Join(err, a.show(report, func() error { return a.printCI(report) }))
 	}
 
 	for _, step := range report.Steps {

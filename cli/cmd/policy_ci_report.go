@@ -1,17 +1,17 @@
 package cmd
 
 import (
-	"bufio"
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
-	"text/tabwriter"
 	"unicode"
 
 	"github.com/owenrumney/go-sarif/v3/pkg/report/v210/sarif"
 
 	"github.com/weirnet/weir/cli/internal/ci"
+	"github.com/weirnet/weir/cli/internal/layout"
 	"github.com/weirnet/weir/internal/offline/rulediff"
 	"github.com/weirnet/weir/pkg/offline/lint"
 	"github.com/weirnet/weir/pkg/offline/render"
@@ -23,25 +23,45 @@ import (
 // ciReport writes the answer of "weir policy ci" in its several forms.
 type ciReport ci.Report
 
-// stepListing prints the remarks of a step, notes last, without control characters.
+// listing holds the words in which the findings of a step are printed.
+type listing struct {
+	remark  func(ci.Remark) string
+	changes func(simulate.Difference) string
+}
+
+// stepListing prints a step for JUnit, SARIF and Markdown, whose words stay as they were released.
 func stepListing(s ci.Step) string {
+	return listing{remark: remarkLine, changes: changesInReports}.step(s)
+}
+
+func remarkHead(r ci.Remark) string {
+	place := r.File
+	if r.Line > 0 {
+		place += fmt.Sprintf(":%d", r.Line)
+	}
+	return fmt.Sprintf("%s: %s [%s]", place, r.Level, r.Rule)
+}
+
+func remarkLine(r ci.Remark) string {
+	return remarkHead(r) + ": " + strings.ReplaceAll(r.Text, "\n", "\n  ") + "\n"
+}
+
+// step prints the remarks of a step, notes last, without control characters.
+func (l listing) step(s ci.Step) string {
 	var failures, notes strings.Builder
 	for _, r := range s.Remarks {
-		b, place := &failures, r.File
 		if r.Level == lint.Note {
-			b = &notes
+			notes.WriteString(l.remark(r))
+		} else {
+			failures.WriteString(l.remark(r))
 		}
-		if r.Line > 0 {
-			place += fmt.Sprintf(":%d", r.Line)
-		}
-		fmt.Fprintf(b, "%s: %s [%s]: %s\n", place, r.Level, r.Rule, strings.ReplaceAll(r.Text, "\n", "\n  "))
 	}
 	return strings.Map(func(r rune) rune {
 		if r != '\n' && unicode.IsControl(r) {
 			return unicode.ReplacementChar
 		}
 		return r
-	}, failures.String()+variantsText(s.Variants)+aloneText(s.Alone)+environmentsText(s.Environments)+unreadText(s.Unread)+notes.String())
+	}, failures.String()+l.variantsText(s.Variants)+l.aloneText(s.Alone)+l.environmentsText(s.Environments)+unreadText(s.Unread)+notes.String())
 }
 
 // ruleLines prints each change below its heading, with at most so many peers, ports, and lines of a text.
@@ -81,13 +101,11 @@ func unreadText(files []string) string {
 }
 
 // variantsText prints the differences of charts below the values with which they were rendered.
-func variantsText(all []ci.VariantDiff) string {
+func (l listing) variantsText(all []ci.VariantDiff) string {
 	var b strings.Builder
 	for _, v := range all {
 		b.WriteString(variantHeading(v) + "\n")
-		for line := range strings.Lines(changesText(v.Diff)) {
-			b.WriteString("  " + line)
-		}
+		b.WriteString(indented(l.changes(v.Diff)))
 	}
 	return b.String()
 }
@@ -106,7 +124,7 @@ func variantHeading(v ci.VariantDiff) string {
 }
 
 // aloneText prints the differences of each file that was judged alone, below its assumptions.
-func aloneText(all []ci.AloneDiff) string {
+func (l listing) aloneText(all []ci.AloneDiff) string {
 	var b strings.Builder
 	for _, alone := range all {
 		b.WriteString(alone.File + ", judged alone because " + alone.Reason)
@@ -116,9 +134,7 @@ func aloneText(all []ci.AloneDiff) string {
 		b.WriteByte('\n')
 
 		if !alone.Diff.Empty() {
-			for line := range strings.Lines(changesText(alone.Diff)) {
-				b.WriteString("  " + line)
-			}
+			b.WriteString(indented(l.changes(alone.Diff)))
 		}
 		for _, rule := range alone.Rules {
 			b.WriteString("  " + rule + "\n")
@@ -130,19 +146,19 @@ func aloneText(all []ci.AloneDiff) string {
 	return b.String()
 }
 
-// changesText prints a difference without its summary.
-func changesText(d simulate.Difference) string {
+// changesInReports prints a difference without its summary.
+func changesInReports(d simulate.Difference) string {
 	var b strings.Builder
 	_ = render.DiffList(&b, d, true) // a Builder does not fail
 	return b.String()
 }
 
 // environmentsText gives all headlines first, because a comment may have no room for the rest. Equal differences are printed once.
-func environmentsText(all []ci.EnvironmentDiff) string {
+func (l listing) environmentsText(all []ci.EnvironmentDiff) string {
 	var headlines, details strings.Builder
 	firstWith := map[string]string{} // the name of an environment, by its text
 	for _, e := range all {
-		text := changesText(e.Diff)
+		text := l.changes(e.Diff)
 		if name, known := firstWith[text]; known {
 			fmt.Fprintf(&headlines, "%s: the same as %s\n", e.Name, name)
 			continue
@@ -172,27 +188,58 @@ func stepDetails(s ci.Step) string {
 	return b.String()
 }
 
-// text prints the details of all steps, and ends with one line for each.
-func (r ciReport) text(w io.Writer) error {
-	b := bufio.NewWriter(w)
+// printCI prints the result with a line for each step, and the details of the steps.
+// In a pipe these lines come last, where scripts read them, and one line at the top names the steps that decide.
+func (a *app) printCI(r ciReport) error {
+	var details []string
 	if len(r.Rules) > 0 {
-		fmt.Fprintf(b, "== changed rules\n%s\n", rulesText(r.Rules))
+		details = append(details, "== changed rules\n"+rulesText(r.Rules))
 	}
 	for _, s := range r.Steps {
-		if text := stepDetails(s); text != "" {
-			fmt.Fprintf(b, "== %s\n%s\n", s.Name, text)
+		text := a.listing().step(s)
+		if s.HasDiff() {
+			text += a.changesText(*s.Diff)
+		}
+		if text != "" {
+			details = append(details, "== "+s.Name+"\n"+text)
 		}
 	}
-	table := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
+
+	var steps [][]string
 	for _, s := range r.Steps {
-		fmt.Fprintf(table, "%s\t%s\t%s\n", s.Name, s.Result, s.Summary)
+		summary := summaryText(s)
+		if s.Old > 0 && a.width > 0 {
+			summary += "; not shown: " + spell.Count(s.Old, "item") + " that BASE has too"
+		}
+		steps = append(steps, []string{s.Name, s.Result, summary})
 	}
-	if err := table.Flush(); err != nil {
-		return err
+
+	if a.width == 0 {
+		return a.print(paragraphs(r.headline(), paragraphs(details...), layout.Table(steps[0], steps[1:], 0)+"result: "+r.Result))
 	}
-	fmt.Fprintln(b, "result:", r.Result)
-	return b.Flush()
+
+	answer := layout.Answer{Result: "result: " + r.Result, Evidence: []layout.Fact{{Items: steps}}}
+	if slices.ContainsFunc(r.Steps, func(s ci.Step) bool { return s.Name == "diff" && s.Result == ci.Failed }) {
+		answer.Hint = "the setting fail-on-diff stops such a change; have it reviewed, or narrow it"
+	}
+	return a.print(paragraphs(answer.Text(0), paragraphs(details...)))
 }
+
+// headline sums up the steps that did not pass, or else the difference.
+func (r ciReport) headline() string {
+	var deciding []string
+	for _, s := range r.Steps {
+		if s.Result == ci.Failed || s.Result == ci.Error {
+			deciding = append(deciding, s.Name+" ("+summaryText(s)+")")
+		} else if r.Result == ci.Passed && s.Name == "diff" {
+			deciding = append(deciding, summaryText(s))
+		}
+	}
+	return r.Result + ": " + strings.Join(deciding, ", ")
+}
+
+// summaryText leaves out the marks that keep names from being read as Markdown.
+func summaryText(s ci.Step) string { return strings.ReplaceAll(s.Summary, "`", "") }
 
 // junit has a case for each expectation, and one for each other step that ran.
 func (r ciReport) junit(w io.Writer) error {

@@ -26,7 +26,7 @@ func (x *contexts) Set(text string) error {
 	name, path, _ := strings.Cut(text, "=")
 	switch {
 	case name == "" || path == "":
-		return errors.New("give NAME=FOLDER, such as prod=clusters/prod (for a context of the kubeconfig, give --kube-context)")
+		return errors.New("give NAME=DIR, such as prod=clusters/prod (for a context of the kubeconfig, give --kube-context)")
 	case slices.Contains(x.names, name):
 		return errors.New("another context has this name, so choose a different one")
 	}
@@ -88,11 +88,15 @@ func (a *app) eachContext(c *cobra.Command, x *contexts, run func() error) error
 		return usageError{"--output " + a.format + " shows one context; run the command once for each --context"}
 	}
 	out, worst, answers := a.out, exitError(exitOK), map[string]json.RawMessage{}
+	heading := "##"
+	if a.width > 0 && a.format == "table" {
+		heading = "===="
+	}
 	for i, name := range x.names {
 		var answer bytes.Buffer
 		if a.format == "json" {
 			a.out = &answer
-		} else if _, err := fmt.Fprintf(out, "%s## context %s\n\n", strings.Repeat("\n", min(i, 1)), name); err != nil {
+		} else if _, err := fmt.Fprintf(out, "%s%s context %s\n\n", strings.Repeat("\n", min(i, 1)), heading, name); err != nil {
 			return err
 		}
 		x.current = x.paths[i]
@@ -103,7 +107,7 @@ func (a *app) eachContext(c *cobra.Command, x *contexts, run func() error) error
 		}
 		var code exitError
 		if err != nil && !errors.As(err, &code) {
-			fmt.Fprintf(a.errOut, "weir: context %s: %s\n", name, err)
+			printWarning(c, fmt.Sprintf("weir: context %s: %s", name, err))
 			code = exitFailed
 		}
 		worst = max(worst, code)

@@ -1,7 +1,6 @@
 package cmd
 
 import (
-	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/weirnet/weir/cli/folder"
 	"github.com/weirnet/weir/cli/internal/ci"
+	"github.com/weirnet/weir/cli/internal/layout"
 	"github.com/weirnet/weir/cli/internal/peering"
 	"github.com/weirnet/weir/cli/internal/workspace"
 	"github.com/weirnet/weir/internal/offline/gate"
@@ -19,26 +19,27 @@ import (
 	"github.com/weirnet/weir/pkg/offline/render"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/spell"
 )
 
 func (a *app) policyDiff() *cobra.Command {
 	o, s := &offline{}, &scope{}
 	var recorded replayFlags
-	c := s.flags(o.flags(&cobra.Command{Use: "diff OLD NEW", Short: "compare the verdicts of two folders of policies, without an agent",
+	c := s.flags(o.flags(&cobra.Command{Use: "diff OLD NEW", Short: "compare the verdicts of two directories of policies, without an agent",
 		Args: func(c *cobra.Command, args []string) error {
 			if !o.usesLive(len(args) == 1) {
 				return exactArgs(2)(c, args)
 			}
 			if len(args) != 1 {
-				return usageError{"the cluster is OLD, so give only NEW: weir policy diff --live FOLDER"}
+				return usageError{"the cluster is OLD, so give only NEW: weir policy diff --live DIR"}
 			}
 			return nil
 		},
-		Long: "Compares all ports between the pods and hosts that are in both folders, the new pods, and all outside addresses. It\n" +
-			"prints the connections whose verdict changes, with the rules; the pods that become isolated or stop being isolated; and\n" +
-			"the Services and Ingresses whose backends change. The most dangerous changes come first, and a summary in Markdown comes\n" +
-			"last. -o markdown prints a comment for a pull request; -o json has the lists of pods in full.\n" +
-			replayHelp + "Exit code 1 if there is a difference.\n" + revisionHelp + "\n\n" + offlineHelp,
+		Long: "The command compares all ports between the pods and hosts of both sides, new pods and outside addresses. It also lists " +
+			"changes of isolation, and of the backends of Services and Ingresses. The exit code is 1 if there is a difference.\n\n" +
+			"The most dangerous changes come first. In a pipe, a summary in Markdown comes last. -o markdown prints a comment for a pull " +
+			"request, and -o json has the lists of pods in full." + "\n\n" +
+			replayHelp + "\n\n" + revisionHelp + "\n\n" + offlineHelp,
 		Example:     "  weir policy diff examples/shop examples/shop\n  weir policy diff examples/shop examples/shop --to world -o markdown",
 		Annotations: map[string]string{moreFormats: "markdown"},
 		RunE: func(c *cobra.Command, args []string) error {
@@ -52,7 +53,7 @@ func (a *app) policyDiff() *cobra.Command {
 			}
 			if recorded.file != "" {
 				rest.DropRepetitions(simulate.Difference{})
-				c.PrintErr(newDiffAnswer(simulate.Difference{}, rest).listing())
+				c.PrintErr(layout.Wrap(a.listing().step(newDiffAnswer(simulate.Difference{}, rest).beyondVerdicts()), a.errWidth))
 				return a.replay(recorded, c.InOrStdin(), old, now)
 			}
 			a.progress.step("comparing")
@@ -65,11 +66,11 @@ func (a *app) policyDiff() *cobra.Command {
 			}
 			rest.DropRepetitions(d)
 			answer := newDiffAnswer(d, rest)
-			write := answer.text
+			write := func() error { return a.printDiff(answer) }
 			if a.format == "markdown" {
-				write = answer.markdown
+				write = func() error { return answer.markdown(a.out) }
 			}
-			if err := a.show(answer, func() error { return write(a.out) }); err != nil || (d.Empty() && !rest.Differs()) {
+			if err := a.show(answer, write); err != nil || (d.Empty() && !rest.Differs()) {
 				return err
 			}
 			return errNo
@@ -107,23 +108,46 @@ func newDiffAnswer(d simulate.Difference, rest ci.Rest) diffAnswer {
 	}
 }
 
-// listing prints what the verdicts cannot show.
-func (d diffAnswer) listing() string {
-	return stepListing(ci.Step{Remarks: d.NotJudged, Alone: d.Alone, Variants: d.Variants})
+// beyondVerdicts returns what the verdicts cannot show.
+func (d diffAnswer) beyondVerdicts() ci.Step {
+	return ci.Step{Remarks: d.NotJudged, Alone: d.Alone, Variants: d.Variants}
 }
 
-// hasVerdicts reports whether the difference has more to say than the headline.
-func (d diffAnswer) hasVerdicts() bool { return !d.Empty() || len(d.Rewritten) > 0 }
+// printDiff prints the result, the changed rules, and then the changes that they cause.
+func (a *app) printDiff(d diffAnswer) error {
+	rules := ""
+	if len(d.Rules) > 0 {
+		rules = "  changed rules:\n" + rulesText(d.Rules)
+	}
+	for _, policy := range d.Rewritten {
+		rules += "  rewritten: " + spell.Printable(policy) + "\n"
+	}
 
-func (d diffAnswer) text(w io.Writer) error {
-	if !d.hasVerdicts() {
-		_, err := fmt.Fprintln(w, rulesText(d.Rules)+d.listing()+d.headline)
-		return err
+	changes := a.listing().step(d.beyondVerdicts())
+	if !d.Empty() {
+		changes += a.changesText(d.Difference)
 	}
-	if _, err := io.WriteString(w, rulesText(d.Rules)+d.listing()); err != nil {
-		return err
+
+	result := d.headline + "\n"
+	if a.width > 0 {
+		return a.print(paragraphs(result+rules, changes))
 	}
-	return render.DiffText(w, d.Difference)
+
+	// Scripts take each line that is not indented for a change, and read the end: the summary in Markdown, or else the result.
+	switch {
+	case !d.Empty():
+		return a.print(indented(result) + rules + changes + markdownSummary(d.Difference))
+	case rules+changes != "":
+		return a.print(indented(result) + rules + changes + result)
+	}
+	return a.print(result)
+}
+
+// markdownSummary returns what render.DiffText writes after the changes.
+func markdownSummary(d simulate.Difference) string {
+	var b strings.Builder
+	_ = render.DiffText(&b, d) // a Builder does not fail
+	return strings.TrimPrefix(b.String(), changesInReports(d))
 }
 
 func (d diffAnswer) markdown(w io.Writer) error {
@@ -147,7 +171,9 @@ func (o *offline) readSides(args []string, forReplay bool, begin func(step strin
 	defer closePair(o.command, sides)
 	defer func() {
 		if err != nil && len(args) == 2 {
-			o.command.PrintErr(rulesText(sides.WrittenRules(o.command.Context())))
+			if rules := sides.WrittenRules(o.command.Context()); len(rules) > 0 {
+				printWarning(o.command, "changed rules:\n"+strings.TrimRight(rulesText(rules), "\n"))
+			}
 		}
 	}()
 
@@ -192,6 +218,7 @@ func (o *offline) openSides(args []string) (*workspace.Pair, error) {
 // checkComparable warns of what a comparison of the two folders cannot show, and fails if that may be a policy.
 func (o *offline) checkComparable(sides *workspace.Pair, old, now *folder.Folder) (ci.Rest, error) {
 	rest, unseen := ci.Account(o.command.Context(), sides, nil, nil)
+	rest.Settings = len(sides.SettingsEdits)
 	warnings := slices.Clone(rest.Notes)
 	for _, e := range sides.SettingsEdits {
 		warnings = append(warnings, source.Problem{File: gate.FileName, Warning: true, Text: e.Text})
@@ -200,9 +227,11 @@ func (o *offline) checkComparable(sides *workspace.Pair, old, now *folder.Folder
 		warnings = append(warnings, source.Problem{File: now.Path, Warning: true, Text: "no policy was read on either side"})
 	}
 	for _, w := range warnings {
-		o.command.PrintErrln(w)
+		printWarning(o.command, w)
 	}
-	o.command.PrintErr(unreadText(rest.Unread))
+	if len(rest.Unread) > 0 {
+		printWarning(o.command, strings.TrimSpace(unreadText(rest.Unread)))
+	}
 
 	// An empty folder asks what the policies do at all.
 	_, noFiles := filesource.Files(sides.Head.Path())

@@ -9,10 +9,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weirnet/weir/cli/internal/layout"
 	"github.com/weirnet/weir/cli/internal/workspace"
 	"github.com/weirnet/weir/internal/offline/userfiles"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/offline/format"
+	"github.com/weirnet/weir/pkg/spell"
 )
 
 func (a *app) policyFmt() *cobra.Command {
@@ -41,6 +43,7 @@ func (a *app) runFmt(in io.Reader, paths []string, write, check bool) error {
 		return err
 	}
 	no := false
+	var unformatted [][]string
 	for i, name := range files {
 		var text []byte
 		if name == "-" {
@@ -61,7 +64,10 @@ func (a *app) runFmt(in io.Reader, paths []string, write, check bool) error {
 		case check:
 			if !bytes.Equal(text, out) {
 				no = true
-				fmt.Fprintln(a.out, workspace.PrintableName(name))
+				unformatted = append(unformatted, []string{workspace.PrintableName(name)})
+				if a.width == 0 {
+					fmt.Fprintln(a.out, workspace.PrintableName(name))
+				}
 			}
 		case write && name != "-":
 			if bytes.Equal(text, out) {
@@ -86,6 +92,13 @@ func (a *app) runFmt(in io.Reader, paths []string, write, check bool) error {
 				return err
 			}
 		}
+	}
+	if len(unformatted) > 0 && a.width > 0 {
+		fmt.Fprint(a.out, layout.Answer{
+			Result:   "not in canonical form: " + spell.Count(len(unformatted), "file"),
+			Evidence: []layout.Fact{{Items: unformatted}},
+			Hint:     "give -w in place of --check to rewrite the files",
+		}.Text(a.width))
 	}
 	if no {
 		return errNo

@@ -103,7 +103,7 @@ func TestAChangeAtOneEndCountsWhereAPodIsMadeUp(t *testing.T) {
 
 	base = base.with("b.yaml", strings.Replace(fromPublic, "app: db", "tier: data", 1))
 	inChange(t, base, tree{"a.yaml": strings.Replace(base["a.yaml"], "labels: {app: db}", "labels: {app: db, tier: data}", 1)})
-	policySays(t, "ci base head --skip-remote --fail-on-diff opens", exitNo, "by the labels of default/db")
+	policySays(t, "ci base head --skip-remote --fail-on-diff opens", exitNo, "default/db now has the labels for this rule")
 }
 
 func TestNewOnlyFailsOnlyOnWhatTheChangeAdds(t *testing.T) {

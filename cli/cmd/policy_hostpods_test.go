@@ -53,13 +53,13 @@ func TestN64AHostNetworkPodIsExplainedAsItsNode(t *testing.T) {
 		code int
 		says []string
 	}{
-		"the host to a pod of its node":         {"ops/exporter shop/api web", exitOK, []string{"ops/exporter -> shop/api 80/TCP: allow", "egress of ops/exporter: not judged, the pod uses the network of its node, so it has the identity host: no policy selects the pod", "the local node may always reach its pods"}},
+		"the host to a pod of its node":         {"ops/exporter shop/api web", exitOK, []string{"ops/exporter -> shop/api 80/TCP: allow", "egress of ops/exporter: not checked, the pod uses the network of its node, so it has the identity host: no policy selects the pod", "the local node may always reach its pods"}},
 		"by its short name":                     {"exporter api 80", exitOK, []string{"ops/exporter -> shop/api 80/TCP: allow"}},
-		"a remote node to a pod of another":     {"distant shop/api 80", exitNo, []string{"(not this node), so it has the identity remote-node", "deny by default deny"}},
+		"a remote node to a pod of another":     {"distant shop/api 80", exitNo, []string{"(not this node), so it has the identity remote-node", "no rule allows it (default deny)"}},
 		"on a node of which nothing else shows": {"unlisted shop/api 80", exitNo, []string{"identity remote-node"}},
 		"on no node it is on the local one":     {"anywhere shop/api 80", exitOK, []string{"identity host"}},
-		"a destination, by its port's name":     {"shop/api exporter metrics", exitNo, []string{"shop/api -> ops/exporter 9100/TCP: deny", "ingress of ops/exporter: not judged, the pod uses the network of its node"}},
-		"its own policies select nothing":       {"exporter 10.0.0.1 80", exitOK, []string{"not judged, the pod uses the network of its node"}},
+		"a destination, by its port's name":     {"shop/api exporter metrics", exitNo, []string{"shop/api -> ops/exporter 9100/TCP: deny", "ingress of ops/exporter: not checked, the pod uses the network of its node"}},
+		"its own policies select nothing":       {"exporter 10.0.0.1 80", exitOK, []string{"not checked, the pod uses the network of its node"}},
 		"two of them":                           {"exporter distant 80", exitFailed, []string{"neither exporter nor distant is a pod", "pod ops/exporter uses the network of its node (n1), so no policy selects it", "pod ops/distant uses"}},
 		"itself":                                {"exporter n1 80", exitFailed, []string{"no policy judges a connection of n1 to itself; pod ops/exporter uses the network of its node (n1)"}},
 		"a pod that ended":                      {"job shop/api 80", exitFailed, []string{"pod ops/job has ended"}},

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/cli/internal/ci"
+	"github.com/weirnet/weir/cli/internal/layout"
 	"github.com/weirnet/weir/cli/internal/workspace"
 	"github.com/weirnet/weir/internal/offline/gate"
 	"github.com/weirnet/weir/internal/offline/repo"
@@ -27,11 +28,12 @@ type initFlags struct {
 func (a *app) policyInit() *cobra.Command {
 	f := &initFlags{}
 	c := f.flags(&cobra.Command{
-		Use:   "init [FOLDER]",
+		Use:   "init [DIR]",
 		Short: "write " + gate.FileName + ", so that the other commands need no flags for a repository",
-		Long: "Chooses the roots and values of one cluster, accepts remote charts, plugins and variables without a value, and excludes\n" +
-			"what cannot be rendered and shows no sign of a policy. It turns on --new-only for weir policy ci. Flags replace its choices,\n" +
-			"and are written into the file. Read the file before you commit it.\nhttps://weirnet.github.io/weir/ci/#settings-in-the-repository explains the keys.",
+		Long: "The command chooses the roots and values of one cluster. It accepts remote charts, plugins and variables without a value, and " +
+			"excludes what cannot be rendered and shows no sign of a policy. It turns on --new-only for weir policy ci.\n\n" +
+			"Flags replace these choices, and are written into the file. Read the file before you commit it. " +
+			"https://weirnet.github.io/weir/ci/#settings-in-the-repository explains the keys.",
 		Example: "  weir policy init policies",
 		Args:    atMostArgs(1),
 		RunE:    func(_ *cobra.Command, args []string) error { return a.runInit(f, folderArg(args)) },
@@ -46,7 +48,7 @@ func (a *app) policyInit() *cobra.Command {
 func (a *app) runInit(f *initFlags, dir string) error {
 	file := filepath.Join(dir, gate.FileName)
 	if !workspace.IsFolder(dir) {
-		return usageError{workspace.PrintableName(dir) + " is no folder; give the top of the repository, or the folder with its manifests"}
+		return usageError{workspace.PrintableName(dir) + " is no directory; give the top of the repository, or the directory with its manifests"}
 	}
 	if workspace.Exists(file) && !f.force {
 		return fmt.Errorf("%s exists; edit it, or give --force to replace it", file)
@@ -79,14 +81,19 @@ func (a *app) runInit(f *initFlags, dir string) error {
 	}
 
 	if proposal.AppliedByFlux {
-		f.command.PrintErrf("warning: Flux takes every YAML file of this folder for a manifest; "+
-			"add the line %s to .sourceignore at the top of the repository\n", gate.FileName)
+		printWarning(f.command, "warning: Flux takes every YAML file of this directory for a manifest; "+
+			"add the line "+gate.FileName+" to .sourceignore at the top of the repository")
 	}
 	if 2*proposal.ReadPolicyFiles < proposal.PolicyFiles {
-		f.command.PrintErrln(fewPoliciesWarning(dir, proposal))
+		printWarning(f.command, fewPoliciesWarning(dir, proposal))
 	}
 	return a.show(settings, func() error {
-		_, err := fmt.Fprintf(a.out, "%s\n%s", text, initSummary(file, linted, proposal))
+		summary := layout.Wrap(initSummary(file, linted, proposal), a.width)
+		if a.width > 0 {
+			_, err := fmt.Fprintf(a.out, "%s\n%s", summary, text)
+			return err
+		}
+		_, err := fmt.Fprintf(a.out, "%s\n%s", text, summary)
 		return err
 	})
 }
@@ -99,7 +106,7 @@ func fewPoliciesWarning(dir string, p repo.Proposal) string {
 	}
 
 	const format = "warning: init has read %d of %s with policies; check that %s reads those of your cluster, " +
-		"and otherwise repeat init with --force, and with --root for the folders that deploy them"
+		"and otherwise repeat init with --force, and with --root for the directories that deploy them"
 	return fmt.Sprintf(format, p.ReadPolicyFiles, spell.Count(p.PolicyFiles, "file"), check)
 }
 
@@ -151,7 +158,7 @@ func (f *initFlags) settings(p repo.Proposal, options workspace.Options) gate.Se
 	return s
 }
 
-// initSummary returns the lines that follow the text of the file.
+// initSummary returns what init says beside the text of the file.
 func initSummary(file string, linted ci.LintResult, p repo.Proposal) string {
 	if p.Command != "" {
 		return "wrote " + file + ": add your environment to the command of render, and give the other commands --run-render\n" +

@@ -161,7 +161,7 @@ func (p *warningPrinter) print(c *cobra.Command, warnings []source.Problem) {
 		}
 		if !p.printed[key] {
 			p.printed[key] = true
-			c.PrintErrln(w)
+			printWarning(c, w)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package cmd
 import (
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -90,6 +91,16 @@ func TestANarrowTerminalGetsASummaryThatFits(t *testing.T) {
 	}
 	_, piped, _ := runWeir(t, "policy", "table")
 	require.Contains(t, piped, `FROM\TO`)
-	require.Equal(t, piped, onTerminal(t, 80, "table -o table"))
-	require.Equal(t, piped, onTerminal(t, 400, "table"))
+
+	// cells returns those of each row, also if the table is cut into blocks.
+	cells := func(table string) map[string][]string {
+		rows := map[string][]string{}
+		for _, row := range regexp.MustCompile(`(?m)^(\S+)((?: +[-./IEB]+)+)$`).FindAllStringSubmatch(table, -1) {
+			rows[row[1]] = append(rows[row[1]], strings.Fields(row[2])...)
+		}
+		return rows
+	}
+	require.Len(t, cells(piped), 35)
+	require.Equal(t, cells(piped), cells(onTerminal(t, 80, "table -o table")))
+	require.Equal(t, cells(piped), cells(onTerminal(t, 400, "table")))
 }

@@ -2,6 +2,7 @@ package cmd
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -18,11 +19,11 @@ func (a *app) policyLint() *cobra.Command {
 	var ignore []string
 	in := &input{}
 	c := &cobra.Command{Use: "lint PATH...", Short: "find probable mistakes and dead rules in policies, without an agent",
-		Long: "Finds parts of policies that are valid but probably a mistake: commonly misunderstood fields, rules that match nothing, and\n" +
-			"rules that never decide because others do. It also reads the pods, namespaces and nodes beside the policies.\n\n" +
-			"PATH is a file, a folder, or - for the standard input.\n" + repoHelp + "\n\n" +
-			"Each finding has a code, which https://weirnet.github.io/weir/lint/#codes explains.\nTo silence codes for an object, list them in its annotation\n" +
-			lint.IgnoreAnnotation + ". Exit code 1 if there is a finding. Notes, such as those about public address ranges, do not count.",
+		Long: "PATH is a file, a directory, or - for the standard input. The command looks for commonly misunderstood fields, rules that " +
+			"match nothing, and rules that never decide because others do. It also reads the pods, namespaces and nodes.\n\n" +
+			"The exit code is 1 if there is a finding. Notes, such as those about public address ranges, do not count.\n\n" +
+			"Each finding has a code, which https://weirnet.github.io/weir/lint/#codes explains. To silence codes for an object, list them " +
+			"in its annotation" + " " + lint.IgnoreAnnotation + ".\n\n" + repoHelp,
 		Example: "  weir policy lint examples/shop\n  weir policy lint --format sarif policies > lint.sarif",
 		Args: func(c *cobra.Command, args []string) error {
 			if in.usesLive(len(args) == 0) {
@@ -99,7 +100,7 @@ func (a *app) runLint(in *input, paths []string, format string, ignore []string)
 		}
 		for _, text := range result.LeftOut {
 			report.LeftOut = append(report.LeftOut, side.Name()+": "+text)
-			fmt.Fprintf(a.errOut, "%s: %s\n", side.Name(), text)
+			printWarning(in.command, side.Name()+": "+text)
 		}
 		found = append(found, result.Findings...)
 		ambient = append(ambient, result.Ambient...)
@@ -124,17 +125,18 @@ func (a *app) runLint(in *input, paths []string, format string, ignore []string)
 	case "sarif":
 		err = writeSARIF(a.out, sarifRun("weir policy lint", ci.LintRemarks(found)))
 	default:
+		var findings []string
 		for _, f := range ci.SumUpNotes(found) {
 			if f.Line == 0 && f.Resource.Name != "" { // the place alone does not find it
 				f.File += ": " + f.Resource.String()
 			}
-			fmt.Fprintln(a.out, f)
+			findings = append(findings, a.lintFindingText(f))
 		}
 		last := counts(report.Policies, report.Pods, len(report.Findings), "finding")
 		if len(report.Notes) > 0 {
 			last += ", " + spell.Count(len(report.Notes), "note")
 		}
-		_, err = fmt.Fprintln(a.out, last)
+		err = a.printResult(last, strings.Join(findings, ""))
 	}
 	if err == nil && len(report.Findings) > 0 {
 		return errNo
@@ -142,7 +144,17 @@ func (a *app) runLint(in *input, paths []string, format string, ignore []string)
 	return err
 }
 
-// counts is the last line of the output: how many policies, pods and findings there
+// lintFindingText prints a finding: on one line for a pipe, and with its fix as a hint for a terminal.
+func (a *app) lintFindingText(f lint.Finding) string {
+	if a.width == 0 {
+		return f.String() + "\n"
+	}
+	r := ci.LintRemarks([]lint.Finding{f})[0]
+	r.File, r.Rule = spell.Printable(r.File), f.Code.ID+" "+f.Code.Name
+	return a.remarkText(r)
+}
+
+// counts is the result of a check: how many policies, pods and findings there
 // are.
 func counts(policies, pods, wrong int, what string) string {
 	return spell.Count(policies, "policy") + ", " + spell.Count(pods, "pod") + ", " + spell.Count(wrong, what)

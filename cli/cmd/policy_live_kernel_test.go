@@ -110,7 +110,7 @@ func judgesBothEngines(t *testing.T, s *apiserver.Server, cluster string) {
 	policySays(t, "lint copied"+cluster, exitOK, "0 findings")
 	policySays(t, "lint moved"+cluster, exitNo, "WL301", verdict, "move it into a NetworkPolicy")
 	policySays(t, "explain -f moved web-1-a db 80"+cluster, exitNo, verdict)
-	policySays(t, "diff moved"+cluster, exitNo, "newly denied", verdict)
+	policySays(t, "diff moved"+cluster, exitNo, "newly denied", "NetworkPolicy default/db, which kube-router enforces  moved/a.yaml:4")
 	policySays(t, "diff moved"+record+cluster, exitNo, "allow becomes deny", verdict)
 	policySays(t, "unused moved"+record+cluster, exitNo, "are blocked by", verdict)
 

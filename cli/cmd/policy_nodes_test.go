@@ -23,7 +23,7 @@ expect:
 		says string
 	}{
 		{[]string{"test", after}, exitOK, "7 expectations passed"},
-		{[]string{"explain", "-f", after, "203.0.113.9", "n1", "22"}, exitNo, "deny by default deny, because the node is selected by"},
+		{[]string{"explain", "-f", after, "203.0.113.9", "n1", "22"}, exitNo, "(default deny)\n    the node is selected by"},
 		{[]string{"explain", "-f", after, "203.0.113.9", "n1", "68/UDP"}, exitOK, `allow by the built-in host rule "DHCP client"`},
 		{[]string{"table", after, "--to", "n2"}, exitOK, "n2:22/TCP"},
 		{[]string{"diff", before, after}, exitNo, "3 newly denied, 1 newly isolated"},

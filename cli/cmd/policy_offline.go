@@ -81,11 +81,13 @@ func (a *app) policyExplain() *cobra.Command {
 	var family string
 	folders := pathsFlag{fallback: "."}
 	var r client.Request
-	c := o.flags(&cobra.Command{Use: "explain [-f FOLDER] FROM TO [PORT]", Short: "say which rule of a folder allows or denies a connection, without an agent", Args: cobra.MatchAll(atLeastArgs(2), folderNeedsFlag, atMostArgs(3)),
-		Long: "FROM and TO are pods (NAMESPACE/NAME, or a name that is unique), workloads, hosts, \"node\", or addresses.\n" +
-			"A workload is [NAMESPACE/]KIND/NAME, as in deploy/web or shop/sts/db, and stands for its pods.\n" +
-			"PORT is a number or the name of a port of the destination, followed by /UDP or /SCTP if it is not TCP; or ICMP. NAME:PORT works too.\n" +
-			"If a policy has toFQDNs or serverNames, TO may be a DNS name. Unless an outside host has that name, it gets addresses that no CIDR rule singles out.\n\n" + manyHelp + "\n\n" + explanationHelp + "\n\n" + offlineHelp,
+	c := o.flags(&cobra.Command{Use: "explain [-f DIR] FROM TO [PORT]", Short: "say which rule allows or denies a connection, without an agent", Args: cobra.MatchAll(atLeastArgs(2), folderNeedsFlag, atMostArgs(3)),
+		Long: "FROM and TO are pods (NAMESPACE/NAME, or a unique name), workloads, hosts, \"node\", or addresses. A workload is " +
+			"[NAMESPACE/]KIND/NAME, as in deploy/web, and stands for its pods.\n\n" +
+			"PORT is a number, the name of a port, or ICMP. Add /UDP or /SCTP if it is not TCP. TO:PORT works too.\n\n" +
+			"If a policy has toFQDNs or serverNames, TO may be a DNS name. Unless an outside host has that name, it gets addresses that no " +
+			"CIDR rule singles out." + "\n\n" +
+			manyHelp + "\n\n" + explanationHelp + "\n\n" + offlineHelp,
 		Example: "  weir policy explain -f examples/shop ops/scanner shop/api http   # denied (exit 1)\n  weir policy explain -f examples/shop world shop/frontend http    # denied for most addresses (exit 1)\n" +
 			"  weir policy explain -f examples/api web api http --http /admin   # denied by the proxy (exit 1)",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -122,11 +124,11 @@ func (a *app) policyExplain() *cobra.Command {
 				return err
 			}
 			if slices.ContainsFunc(result.Answers, func(a target.Answer) bool { return a.Judged() && cluster.Uncertain(a.Explanation) }) {
-				defer c.PrintErrln("uncertain: the verdict rests on labels or port names that a made-up pod lacks; add the real pod with --context")
+				defer printWarning(c, "uncertain: the verdict rests on labels or port names that a made-up pod lacks; add the real pod with --context")
 			}
 			return a.showExplanations(c, explanations(result)...)
 		}})
-	c.Flags().VarP(&folders, "folder", "f", "folder or file to read, or - for the standard input; may be repeated")
+	c.Flags().VarP(&folders, "folder", "f", "directory or file to read, or - for the standard input; may be repeated")
 	c.Flags().StringVar(&family, "family", "", "IPv4 or IPv6 (default: both, printed once if they agree)")
 	return requestFlags(&r, o.peerFlags(o.liveFlags(c)))
 }
@@ -152,7 +154,7 @@ func folderNeedsFlag(c *cobra.Command, args []string) error {
 	if _, err := os.Stat(args[0]); err != nil || len(args) != 4 || c.Flags().Changed("folder") {
 		return nil
 	}
-	return usageError{"explain takes its folder after -f; write: weir policy explain -f " + strings.Join(args, " ")}
+	return usageError{"explain takes its directory after -f; write: weir policy explain -f " + strings.Join(args, " ")}
 }
 
 // explanations gives a result the form of the API.

@@ -58,7 +58,7 @@ func TestASelectorWithALabelThatItsPodLacksSelectsNoPod(t *testing.T) {
 		"the version rises":           {"app: db, version: v1", policyFor("app: db, version: v2", ingressFromWeb), exitOK, noPod + "\n"},
 		"the rule is widened too":     {"app: db, version: v1", policyFor("app: db, version: v2", "ingress: [{}]"), exitNo, noPod},
 		"only the rule is widened":    {"app: db, version: v1", policyFor("app: db, version: v1", "ingress: [{}]"), exitNo, noPod},
-		"the change breaks it":        {"app: db", policyFor("app: db, version: v1", ingressFromWeb), exitNo, "No longer isolated"},
+		"the change breaks it":        {"app: db", policyFor("app: db, version: v1", ingressFromWeb), exitNo, "default/db ingress is no longer isolated"},
 		"it leaves an operator's pod": {"app: db, role: backup", policyFor("app: db, version: v1", ingressFromWeb), exitNo, noPod},
 	} {
 		t.Run(name, func(t *testing.T) {

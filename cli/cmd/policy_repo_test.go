@@ -214,7 +214,7 @@ func TestDiffAndCITakeRevisions(t *testing.T) {
 	policySays(t, "diff HEAD prod", exitNo, "HEAD:base/db.yaml:6")
 	commit()
 	policySays(t, "diff HEAD~1 HEAD --root prod", exitNo)
-	policySays(t, "ci HEAD:prod HEAD~1:prod --fail-on-diff opens", exitNo, "(base/db.yaml:6")
+	policySays(t, "ci HEAD:prod HEAD~1:prod --fail-on-diff opens", exitNo, " base/db.yaml:6")
 	policySays(t, "diff HEAD:gone prod", exitFailed, "has no gone")
 	policySays(t, "diff HEAD~9 prod", exitFailed, "no git revision")
 	write(t, "first/a.yaml", webAndDB)

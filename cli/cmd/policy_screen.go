@@ -1,7 +1,6 @@
 package cmd
 
 import (
-	"fmt"
 	"io"
 	"os"
 	"slices"
@@ -10,13 +9,18 @@ import (
 	"golang.org/x/term"
 
 	"github.com/weirnet/weir/cli/folder"
+	"github.com/weirnet/weir/cli/internal/layout"
 	"github.com/weirnet/weir/internal/offline/summary"
 	"github.com/weirnet/weir/pkg/offline/render"
 	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/pkg/spell"
 )
 
 // terminalWidth returns 0 for a file or a pipe.
 func terminalWidth(w io.Writer) int {
+	if e, ok := w.(erasing); ok {
+		w = e.w
+	}
 	if f, ok := w.(*os.File); ok {
 		if width, _, err := term.GetSize(int(f.Fd())); err == nil {
 			return width
@@ -25,17 +29,51 @@ func terminalWidth(w io.Writer) int {
 	return 0
 }
 
-// fits reports whether no row of the tables would wrap. The legend may.
-func fits(tables []simulate.Table, width int) bool {
-	if len(tables[0].Columns) > width {
-		return false
+// tablesOnScreen lays out truth tables and their legend for the terminal. It also reports whether each is in one piece.
+func (a *app) tablesOnScreen(tables []simulate.Table) (text string, whole bool) {
+	var pieces []string
+	for _, t := range tables {
+		blocks := []string{"no policy judges such a connection\n"}
+		if len(t.Rows) > 0 {
+			blocks = a.gridOf(t).Blocks(a.width)
+		}
+		if t.Title != "" {
+			blocks[0] = layout.Wrap(spell.Printable(t.Title)+":\n", a.width) + blocks[0]
+		}
+		pieces = append(pieces, blocks...)
 	}
 
-	var text strings.Builder
-	if err := render.Text(&text, tables); err != nil {
+	legend := layout.Wrap(strings.Join(render.Legend(tables), "\n")+"\n", a.width)
+	return strings.Join(append(pieces, legend), "\n"), len(pieces) == len(tables)
+}
+
+// gridOf turns a table of one row into a list, because a staircase would be as high and harder to read.
+func (a *app) gridOf(t simulate.Table) layout.Grid {
+	if len(t.Rows) == 1 && len(t.Columns) > 1 {
+		grid := a.verdictGrid(`TO\FROM`, []string{spell.Printable(t.Rows[0].Name)})
+		for i, name := range t.Columns {
+			grid.Rows = append(grid.Rows, []string{spell.Printable(name), t.Rows[0].Cells[i]})
+		}
+		return grid
+	}
+
+	grid := a.verdictGrid(`FROM\TO`, nil)
+	for _, name := range t.Columns {
+		grid.Columns = append(grid.Columns, spell.Printable(name))
+	}
+	for _, row := range t.Rows {
+		grid.Rows = append(grid.Rows, append([]string{spell.Printable(row.Name)}, row.Cells...))
+	}
+	return grid
+}
+
+// fits reports whether the terminal has room for each table in one piece.
+func (a *app) fits(tables []simulate.Table) bool {
+	if len(tables[0].Columns) > a.width {
 		return false
 	}
-	return !slices.ContainsFunc(strings.Split(text.String(), "\n"), func(line string) bool { return len(line) > width && line[0] != '#' })
+	_, whole := a.tablesOnScreen(tables)
+	return whole
 }
 
 func markUncertain(t *simulate.Table) {
@@ -66,6 +104,5 @@ func (a *app) printSummary(f *folder.Folder, c *simulate.Cluster) error {
 	if f.Partial || len(f.Gaps) > 0 {
 		legend += "# parts of the input were not read; pods with ~ are made up, and so uncertain\n"
 	}
-	_, err := fmt.Fprint(a.out, legend)
-	return err
+	return a.print(legend)
 }

@@ -22,21 +22,22 @@ var tableFormats = map[string]func(io.Writer, []simulate.Table) error{
 func (a *app) policyTable() *cobra.Command {
 	o, s := &offline{}, &scope{}
 	folders := pathsFlag{fallback: "."}
-	c := s.flags(o.liveFlags(o.flags(&cobra.Command{Use: "table [FOLDER]", Short: "show who can reach whom, without an agent", Args: atMostArgs(1),
-		Long: "Shows who reaches whom: \".\" allowed, I denied at ingress, E denied at egress, B denied at both, \"-\" does not apply. A cell\n" +
-			"such as ./I differs between IPv4 and IPv6. Pods of a namespace that the policies treat alike share a row. Outside\n" +
-			"addresses are \"world\", apart from the blocks that get other verdicts. The columns are the declared ports; a destination\n" +
-			"that declares none gets the ports that rules name. With --pod there are two tables: from the pod, and to it. A table of\n" +
-			"more than 10,000,000 cells is refused.\n\n" +
-			"-o also takes csv, markdown, dot (a graph for Graphviz), svg, html, and lab: the form of weir lab probe, with a table per\n" +
-			"family, a row per pod and no world. -o summary lists unprotected workloads, what the internet reaches, what reaches it,\n" +
-			"and the namespaces; it is the default on a terminal that is too narrow for the table.\n\n" + offlineHelp,
+	c := s.flags(o.liveFlags(o.flags(&cobra.Command{Use: "table [DIR]", Short: "show who can reach whom, without an agent", Args: atMostArgs(1),
+		Long: "Rows are clients, and columns are the declared ports of servers. A server that declares none gets the ports that rules name. " +
+			"A legend explains the cells.\n\n" +
+			"Pods of a namespace that the policies treat alike share a row. Outside addresses are \"world\", apart from the blocks that get " +
+			"other verdicts. With --pod there are two tables: from the pod, and to it. A table of more than 10,000,000 cells is refused. A " +
+			"terminal gets colours, unless NO_COLOR is set.\n\n" +
+			"-o also takes csv, markdown, dot (a graph for Graphviz), svg, html, and lab (the form of weir lab probe).\n\n" +
+			"-o summary lists unprotected workloads, what the internet reaches, what reaches it, and the namespaces. It is the default on " +
+			"a terminal that is too narrow for the table." + "\n\n" +
+			offlineHelp,
 		Example:     "  weir policy table examples/shop --pod shop/api\n  weir policy table -f examples/shop --to world -o markdown",
 		Annotations: map[string]string{moreFormats: "csv markdown dot svg html lab summary"},
 		RunE: func(c *cobra.Command, args []string) error {
 			if c.Flags().Changed("folder") {
 				if len(args) > 0 {
-					return usageError{"the folder is given twice; give either FOLDER or -f FOLDER"}
+					return usageError{"the directory is given twice; give either DIR or -f DIR"}
 				}
 				args = folders.paths
 			}
@@ -76,7 +77,7 @@ func (a *app) policyTable() *cobra.Command {
 			onScreen := a.width > 0 && a.format == "table"
 			q.MarkUncertain = onScreen || a.format == "json"
 			tables, err := compute(q, f.Sketch.Ports())
-			if onScreen && whole && !c.Flags().Changed("output") && (err != nil || !fits(tables, a.width)) { // the error is that of too many cells
+			if onScreen && whole && !c.Flags().Changed("output") && (err != nil || !a.fits(tables)) { // the error is that of too many cells
 				return a.printSummary(f, cluster)
 			}
 			if err != nil {
@@ -92,9 +93,14 @@ func (a *app) policyTable() *cobra.Command {
 					tables[i].Notes = append(tables[i].Notes, "a connection also needs the verdict of "+engine+", which ignores Cilium's kinds")
 				}
 			}
+			if onScreen {
+				text, _ := a.tablesOnScreen(tables)
+				_, err := io.WriteString(a.out, text)
+				return err
+			}
 			return a.show(tables, func() error { return tableFormats[a.format](a.out, tables) })
 		}})))
-	c.Flags().VarP(&folders, "folder", "f", "the same as FOLDER: folder or file to read, or - for the standard input; may be repeated")
+	c.Flags().VarP(&folders, "folder", "f", "directory or file to read, or - for the standard input; may be repeated")
 	o.parsed.Parsed = nil // each text is read once
 	return o.peerFlags(o.aloneFlag(c))
 }

@@ -61,25 +61,25 @@ type testResult struct {
 
 func (a *app) policyTest() *cobra.Command {
 	r := &testRun{}
-	c := r.flags(&cobra.Command{Use: "test PATH...", Short: "run the policy tests of a folder, without an agent", Args: atLeastArgs(1),
-		Long: "PATH is a folder with policies and tests (objects of kind PolicyTest, usually in files NAME_test.yaml), or one file\n" +
-			"of tests in such a folder, or a file of policy cases (JSON, format netpol-cases/1, also compressed with gzip).\n" +
-			"Each expectation that fails is printed with its explanation. Exit code 1 if one fails, 2 if there is no test.\n\n" +
-			"With --kernel, each expectation that is met is checked again with the real programs and maps in the kernel, packet by\n" +
-			"packet; verdict and rule must be the same. Policy cases are then checked only in the kernel.\n\n" +
+	c := r.flags(&cobra.Command{Use: "test PATH...", Short: "run the policy tests of a directory, without an agent", Args: atLeastArgs(1),
+		Long: "PATH is a directory with policies and tests, one file of tests in it, or a file of policy cases (netpol-cases/1, also with " +
+			"gzip). Tests are objects of kind PolicyTest, usually in files NAME_test.yaml.\n\n" +
+			"The command explains each expectation that fails. A pipe and -o table also list the others. The exit code is 1 if one fails, " +
+			"and 2 if there is no test.\n\n" +
+			"With --kernel, the real programs in the kernel must give the same verdict and rule. Policy cases are then checked only there." + "\n\n" +
 			"apiVersion: weir.net/v1\nkind: PolicyTest\nmetadata: {name: shop}\n" +
-			"namespaces: [{name: lab, labels: {team: lab}}]            # in addition to those of the folder\n" +
+			"namespaces: [{name: lab, labels: {team: lab}}]            # in addition to those of PATH\n" +
 			"pods: [{namespace: lab, name: probe, labels: {app: probe}, ports: [{name: http, port: 80}]}]\n" +
 			"outside: [{name: visitor, addresses: [203.0.113.99]}]\n" +
 			"expect:\n" +
 			"  - {from: shop/frontend, to: shop/api, port: http, verdict: allow}\n" +
 			"  - {from: [lab/probe, visitor], to: shop/db, port: [5432, 7946/UDP], verdict: deny,\n     rule: NetworkPolicy shop/db}\n\n" +
-			"from and to take the same names as \"weir policy explain\". For a Service, an Ingress, a CIDR or world the expectation must\n" +
-			"hold for every backend and every address, so a mixed answer always fails.\n" +
-			"rule is optional: it names the policy that must decide at one of the two ends, as KIND NAMESPACE/NAME, or one of its rules,\n" +
-			"as KIND NAMESPACE/NAME SECTION[INDEX], or is \"default deny\" or \"not isolated\". family (IPv4 or IPv6) is optional too. A\n" +
-			"test with a mistake counts as failed here and as a problem in \"weir policy validate\"; the agent ignores tests.\n" +
-			"https://weirnet.github.io/weir/testing/#the-test explains all this step by step.\n\n" + offlineHelp,
+			"from and to take the same names as \"weir policy explain\". For a Service, an Ingress, a CIDR or world, the expectation must " +
+			"hold for every backend and address.\n\n" +
+			"rule is optional. It names the policy that must decide at one end, as KIND NAMESPACE/NAME, perhaps followed by " +
+			"SECTION[INDEX]. It may also be \"default deny\" or \"not isolated\". family (IPv4 or IPv6) is optional too.\n\n" +
+			"A test with a mistake counts as failed. https://weirnet.github.io/weir/testing/#the-test explains tests step by step." + "\n\n" +
+			offlineHelp,
 		Example: "  weir policy test examples/shop\n  weir policy test examples/shop --junit report.xml",
 		RunE:    func(c *cobra.Command, args []string) error { return a.runTests(c.Context(), r, args) }})
 	c.Flags().BoolVar(&r.kernel, "kernel", false, "also check with the programs in the kernel (root), except for requests and DNS names; no interface is touched and no packet leaves")
@@ -294,9 +294,38 @@ func (a *app) writeReport(name string, write func(io.Writer) error) error {
 	return nil
 }
 
-// writeResults prints a line per expectation, then every failure in full. Of
-// policy cases only those that failed have a line.
+// writeResults prints the counts, and every failure in full. A pipe first gets a line per expectation, and so does -o table.
 func (a *app) writeResults(r *testRun) error {
+	if a.width == 0 || r.command.Flags().Changed("output") {
+		if err := a.listExpectations(r); err != nil {
+			return err
+		}
+	}
+
+	failures := ""
+	for _, res := range r.results.Results {
+		if !res.Passed {
+			detail := a.failureText(res.Problem, res.Explanations)
+			if len(res.Cells) > 0 {
+				detail = strings.Join(res.Cells, "\n")
+			}
+			failures += fmt.Sprintf("\n%s: %s\n%s\n", res.Place, res.Name, indented(detail))
+		}
+	}
+
+	what := "expectation"
+	if r.cases {
+		what = "case"
+	}
+	result := fmt.Sprintf("%s passed, %d failed", spell.Count(r.results.Passed, what), r.results.Failed)
+	if r.kernel && !r.cases {
+		result += "\nthe expectations were also checked with the programs in the kernel" + r.unjudged
+	}
+	return a.printResult(result, failures)
+}
+
+// listExpectations prints a line for each. Of policy cases only those that failed have one.
+func (a *app) listExpectations(r *testRun) error {
 	var lines [][]string
 	for _, s := range r.report.Suites {
 		for _, c := range s.Cases {
@@ -308,25 +337,8 @@ func (a *app) writeResults(r *testRun) error {
 			}
 		}
 	}
-	if len(lines) > 0 {
-		if err := a.rows("RESULT TEST EXPECTATION PLACE", lines); err != nil {
-			return err
-		}
+	if len(lines) == 0 {
+		return nil
 	}
-	for _, s := range r.report.Suites {
-		for _, c := range s.Cases {
-			if c.Problem != "" {
-				fmt.Fprintf(a.out, "\n%s: %s\n  %s\n", c.Place, c.Name, strings.ReplaceAll(c.Detail, "\n", "\n  "))
-			}
-		}
-	}
-	what := "expectation"
-	if r.cases {
-		what = "case"
-	}
-	_, err := fmt.Fprintf(a.out, "%s passed, %d failed\n", spell.Count(r.results.Passed, what), r.results.Failed)
-	if r.kernel && !r.cases && err == nil {
-		_, err = fmt.Fprintln(a.out, "the expectations were also checked with the programs in the kernel"+r.unjudged)
-	}
-	return err
+	return a.rows("RESULT TEST EXPECTATION PLACE", lines)
 }

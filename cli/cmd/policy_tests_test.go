@@ -51,7 +51,7 @@ func TestAWrongExpectationFailsWithItsExplanation(t *testing.T) {
 	require.Contains(t, out, `
   IPv4: expected allow, got deny
   ops/scanner -> shop/db 5432/TCP: deny
-    egress of ops/scanner: allow by default allow, because no policy selects the pod in this direction
+    egress of ops/scanner: allowed, because no egress policy selects this pod
     ingress of shop/db: deny by CiliumNetworkPolicy shop/operators ingressDeny[0] (`+dir+`/policies.yaml:96)
       overridden: allow by CiliumNetworkPolicy shop/operators ingress[0] (`+dir+`/policies.yaml:92), because a deny beats an allow
       isolated by CiliumNetworkPolicy shop/operators, NetworkPolicy shop/db, NetworkPolicy shop/default-deny
@@ -210,8 +210,8 @@ func TestDiffOfTwoFolders(t *testing.T) {
 	require.Equal(t, exitNo, code, errOut)
 	rules, verdicts, _ := strings.Cut(out, "removes allow of ingress from app=api, namespace=shop on sql/TCP\n")
 	require.Contains(t, rules, "adds allow of ingress from app=api, namespace=shop on 5400-5431/TCP\n")
-	require.True(t, strings.HasPrefix(verdicts, "shop/api -> shop/db 5432/TCP: allow becomes deny\n    was allow by NetworkPolicy shop/db ingress[0]"), out)
-	require.Contains(t, out, "\n    now deny by default deny, because the pod is selected by")
+	require.True(t, strings.HasPrefix(verdicts, "shop/api -> shop/db 5432/TCP: allow becomes deny\n  now no rule of these policies matches:\n"), out)
+	require.Contains(t, out, "\n  before, allowed by:\n    NetworkPolicy shop/db ingress[0]")
 	require.True(t, strings.HasSuffix(out, "\n### Network policy: 1 change: 1 newly denied\n\n**Newly denied**\n\n- `shop/api` -> `shop/db` `5432/TCP`: allow becomes deny\n"), out)
 
 	dir = copyShop(t, "policies.yaml", "name: default-deny\n  namespace: shop", "name: default-deny\n  namespace: ops")

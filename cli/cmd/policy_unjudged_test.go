@@ -18,7 +18,7 @@ func TestNoOpeningOutsideTheKnownKindsPassesAsNothingDiffers(t *testing.T) {
 		code int
 		says string
 	}{
-		"namespace-label":    {exitNo, "by the labels of the namespace guest, adds allow of ingress from namespace label db-access=true on all ports"},
+		"namespace-label":    {exitNo, "the namespace guest now has the labels for this rule: allow of ingress from namespace label db-access=true on all ports"},
 		"rollout":            {exitNo, "shop/batch -> shop/db 5432/TCP: deny becomes allow"},
 		"openshift-template": {exitNo, "t.yaml:1: error [not-judged]: not judged: Template shop has changed, and another program makes policies from it"},
 		"remote-label":       {exitNo, "HelmRelease reports is remote, and changes the label db-client, which policies select"},
@@ -383,7 +383,7 @@ func TestANamespaceWithoutPodsOpensByItsLabels(t *testing.T) {
 		return "{apiVersion: v1, kind: Namespace, metadata: {name: guest, labels: {" + labels + "}}}"
 	}
 	inChange(t, guardedDB.with("ns.yaml", namespace("team: a")), tree{"ns.yaml": namespace("trusted: 'yes'")})
-	policySays(t, "ci base head", exitNo, "by the labels of the namespace guest, adds allow")
+	policySays(t, "ci base head", exitNo, "the namespace guest now has the labels for this rule: allow")
 	policySays(t, "ci head base", exitOK, "it can only deny more")
 
 	write(t, "head/ns.yaml", namespace("team: b, trusted: 'no'"))
@@ -399,7 +399,7 @@ func TestAnUncertainChangeStandsBelowTheRuleThatWasJustReported(t *testing.T) {
 	inChange(t, base, tree{"policy.yaml": dbPolicy("ingress: [" + fromMedia + ", " + fromAll + "]")})
 
 	out := policySays(t, "ci base head", exitNo, "deny becomes allow",
-		"also for pods that were not read: adds allow of ingress from namespace label kubernetes.io/metadata.name=media on 4533/TCP",
+		"pods that are not in these files:\n    adds allow of ingress from namespace label kubernetes.io/metadata.name=media on 4533/TCP",
 		"adds allow of ingress from app=probe in any namespace on 80/TCP")
 	require.NotContains(t, strings.ToLower(out), "uncertain")
 	policySays(t, "diff base head -o json", exitNo, `"uncertain"`, `"reportedAs"`)

@@ -119,7 +119,7 @@ func TestTableTakesItsFolderAfterF(t *testing.T) {
 		"cluster/all.yaml", workloadWithApp("Deployment", "default", "web", "web"))
 
 	require.Equal(t, policySays(t, "table app", exitOK), policySays(t, "table -f app", exitOK, "default/db"))
-	policySays(t, "table -f app app", exitFailed, "the folder is given twice")
+	policySays(t, "table -f app app", exitFailed, "the directory is given twice")
 
 	both := policySays(t, "table app --context c=cluster", exitOK, "default/db", "default/web")
 	require.Equal(t, both, policySays(t, "table -f app --context c=cluster", exitOK))

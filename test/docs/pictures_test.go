@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/cmd"
+	"github.com/weirnet/weir/internal/testterm"
 )
 
 var update = flag.Bool("update", false, "write the pictures and the generated tables of docs/ again")
@@ -26,9 +27,14 @@ func TestThePicturesAreCurrent(t *testing.T) {
 		return out.String()
 	}
 	const explain = "weir policy explain -f examples/shop scanner api http"
+	require.Contains(t, guide, explain)
+	screen := testterm.Screen(t, 100, func(terminal *os.File) {
+		require.Equal(t, 1, cmd.Execute(strings.Fields(explain)[1:], terminal, terminal))
+	})
+
 	for path, want := range map[string]string{
 		"docs/table.svg":   output("weir policy table examples/shop -o svg", 0),
-		"docs/explain.svg": terminal("$ " + explain + "\n" + output(explain, 1)),
+		"docs/explain.svg": terminal("$ " + explain + "\n" + screen),
 	} {
 		if *update {
 			require.NoError(t, os.WriteFile(path, []byte(want), 0o644))
@@ -42,7 +48,8 @@ func TestThePicturesAreCurrent(t *testing.T) {
 // terminal draws a text as SVG, with the verdicts in colour.
 func terminal(text string) string {
 	const column, row, margin = 8, 20, 16 // pixels
-	colour := strings.NewReplacer(": deny", `: <tspan fill="#ff8a80">deny</tspan>`, ": allow", `: <tspan fill="#8be28b">allow</tspan>`)
+	colour := strings.NewReplacer(": deny", `: <tspan fill="#ff8a80">deny</tspan>`, ": denied", `: <tspan fill="#ff8a80">denied</tspan>`,
+		": allowed", `: <tspan fill="#8be28b">allowed</tspan>`, ": allow", `: <tspan fill="#8be28b">allow</tspan>`)
 	var body strings.Builder
 	width, y := 0, margin/2
 	for line := range strings.Lines(text) {

@@ -97,7 +97,7 @@ func (d *day) checkWhy() (failed error) {
 			continue
 		}
 		out, err := d.onLaptop(fmt.Sprintf("weir why --live %s %s:%s", p.from, p.to, p.port))
-		if !strings.HasPrefix(out, fmt.Sprintf("%s: %s\n", p, want)) || strings.Contains(out, "not judged") || (err == nil) != (want == gen.VerdictAllow) {
+		if !strings.HasPrefix(out, fmt.Sprintf("%s: %s\n", p, want)) || strings.Contains(out, "not checked") || (err == nil) != (want == gen.VerdictAllow) {
 			failed = errors.Join(failed, fmt.Errorf("the packets say %s, and why says:\n%s", want, out), err)
 		}
 	}

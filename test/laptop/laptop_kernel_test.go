@@ -51,7 +51,7 @@ func (s *scene) whyAgreesWithPackets(t *testing.T) {
 				code, verdict, denied = 1, "deny", denied+1
 			}
 			out := s.run(t, code, fmt.Sprintf("weir why --live -n shop %s %s:http", from.Name, to.Name), "^.* 80/TCP: "+verdict+"\n")
-			require.NotContains(t, out, "not judged")
+			require.NotContains(t, out, "not checked")
 			require.Equal(t, code == 0, strings.Contains(out, "would be denied"))
 		}
 	}
@@ -174,7 +174,7 @@ func (s *scene) hostsAndHeaders(t *testing.T) {
 	s.run(t, 1, "weir why --live shop/api node:n2:22", "deny by .*no-ssh")
 	s.run(t, 0, "weir why --live shop/batch shop/frontend:81 --http /")
 	s.run(t, 1, "weir why --live shop/db shop/frontend:81 --http /", "no HTTP rule matches")
-	s.run(t, 1, "weir why --live shop/batch shop/frontend:80", "(?s)egress of.*the other end denies too.*ingress of.*the other end denies too")
+	s.run(t, 1, "weir why --live shop/batch shop/frontend:80", "(?s)egress of.*the other end would still deny.*ingress of.*the other end would still deny")
 }
 
 func (s *scene) clusterIPHasDirections(t *testing.T) {

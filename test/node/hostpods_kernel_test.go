@@ -35,7 +35,7 @@ func TestN64AHostNetworkPodIsToldAsItsNode(t *testing.T) {
 		code  int
 		says  string
 	}{
-		{"why x/exporter x/web:http", 0, "egress of x/exporter: not judged, " + isHost},
+		{"why x/exporter x/web:http", 0, "egress of x/exporter: not checked, " + isHost},
 		{"why x/anywhere x/web:80", 0, isHost},
 		{"why x/distant x/web:80", 1, "(not this node), so it has the identity remote-node"},
 		{"why x/web x/exporter:metrics", 0, "x/web -> x/exporter 9100/TCP: allow"},

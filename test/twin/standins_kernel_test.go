@@ -203,5 +203,5 @@ func (u *usual) settingRestores() {
 	require.NoError(u, c.get(pods[0], pods[3].addrs[0], webPort, "/"))
 	u.dropped(c, c.get(pods[0], gatewayAddrs[0], 80, "/"))
 	u.dropped(c, c.lookUp("udp", cacheAddrs[0], "a.test"))
-	u.says(c, "why default/a1 svc:kube-system/kube-dns:53/UDP", "the node's DNS cache at", "by default deny")
+	u.says(c, "why default/a1 svc:kube-system/kube-dns:53/UDP", "the node's DNS cache at", "no rule allows it (default deny)")
 }

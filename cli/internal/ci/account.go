@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/weirnet/weir/cli/internal/workspace"
+	"github.com/weirnet/weir/internal/offline/gate"
 	"github.com/weirnet/weir/internal/offline/rulediff"
 	"github.com/weirnet/weir/pkg/offline/lint"
 	"github.com/weirnet/weir/pkg/offline/render"
@@ -23,6 +24,7 @@ type Rest struct {
 	Variants  []VariantDiff
 	Rules     []rulediff.Change // of NotJudged and Alone, as they are written
 	Unread    []string          // the other changed files that were not read
+	Settings  int               // the changes of the settings, unless a step of their own shows them
 }
 
 // AloneDiff is what a change does to a file that is judged apart from any cluster.
@@ -83,13 +85,16 @@ func (r Rest) counts() (text string) {
 	if n := len(r.Unread); n > 0 {
 		text += "; " + spell.Count(n, "changed file") + " not read"
 	}
+	if r.Settings > 0 {
+		text += "; " + spell.Count(r.Settings, "change") + " of " + gate.FileName
+	}
 	return text
 }
 
 // Remarks returns one for each change that is not judged.
 func (r Rest) Remarks(level lint.Severity) (remarks []Remark) {
 	for _, p := range r.NotJudged {
-		remarks = append(remarks, Remark{Rule: NotJudgedRule, Level: level, File: p.File, Line: p.Line, Text: "not judged: " + p.Text})
+		remarks = append(remarks, Remark{Rule: NotJudgedRule, Level: level, File: p.File, Line: p.Line, Text: "not judged: " + p.Text, Parts: partsOf(p)})
 	}
 	return remarks
 }

@@ -152,7 +152,7 @@ func (r *run) failsOn(d simulate.Difference) bool {
 func notesOf(warnings []source.Problem) []Remark {
 	var notes []Remark
 	for _, p := range warnings {
-		notes = append(notes, Remark{Rule: "validate", Level: lint.Note, File: p.File, Line: p.Line, Text: p.Text})
+		notes = append(notes, Remark{Rule: "validate", Level: lint.Note, File: p.File, Line: p.Line, Text: p.Text, Parts: partsOf(p)})
 	}
 	return notes
 }

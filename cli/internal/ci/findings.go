@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirnet/weir/cli/folder"
 	"github.com/weirnet/weir/cli/internal/workspace"
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/internal/egress"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/offline/lint"
@@ -216,6 +217,7 @@ func LintRemarks(found []lint.Finding) []Remark {
 			File:  f.File,
 			Line:  f.Line,
 			Text:  spell.Printable(f.Reason + "; " + f.Fix),
+			Parts: diagnosis.Parts{Cause: f.Reason, Fix: f.Fix}.Printable(),
 		})
 	}
 	return remarks

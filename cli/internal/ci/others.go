@@ -66,6 +66,9 @@ func (s *Step) include(environment string, step Step) {
 		if !known {
 			remark.commonText = remark.Text
 			remark.Text += " (in " + environment + ")"
+			if remark.Parts.Cause != "" {
+				remark.Parts.Cause += " (in " + environment + ")"
+			}
 			s.Remarks = append(s.Remarks, remark)
 		}
 	}

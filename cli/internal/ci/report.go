@@ -1,10 +1,12 @@
 package ci
 
 import (
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/internal/offline/rulediff"
 	"github.com/weirnet/weir/pkg/offline/lint"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/offline/testfile"
+	"github.com/weirnet/weir/pkg/source"
 )
 
 // Results of a step, and of the whole run.
@@ -47,7 +49,22 @@ type Remark struct {
 	Line  int           `json:"line,omitempty"` // from 1; 0: not known
 	Text  string        `json:"text"`           // may have several lines
 
+	// What Text was made of, where that is known.
+	Parts   diagnosis.Parts `json:"-"`
+	Failure *testfile.Asked `json:"-"` // an expectation that is not met
+
 	commonText string // in the step others: Text without the name of the environment
+}
+
+// partsOf returns the cause of a problem and the advice. Unless these are its whole text, all of it counts as the cause.
+func partsOf(p source.Problem) diagnosis.Parts {
+	if p.Parts.String() != p.Text {
+		p.Parts = diagnosis.Parts{Cause: p.Text}
+	}
+	if p.Field != "" {
+		p.Parts.Cause = p.Field + ": " + p.Parts.Cause
+	}
+	return p.Parts.Printable()
 }
 
 // EnvironmentDiff is what a change does in another environment than the chosen one.

@@ -77,7 +77,7 @@ func removedExpectations(base, head *folder.Folder) (unmet, met []Remark) {
 }
 
 func (r *run) testHead() (Step, error) {
-	report := runTests(r.head)
+	report, unmet := runTests(r.head)
 	if len(report.Suites) == 0 {
 		return Step{Result: Skipped, Summary: "HEAD has no PolicyTest"}, nil
 	}
@@ -88,13 +88,15 @@ func (r *run) testHead() (Step, error) {
 		if err != nil {
 			return Step{}, err
 		}
-		step.Old = dropOldFailures(report.Suites, runTests(base).Suites)
+		before, _ := runTests(base)
+		step.Old = dropOldFailures(report.Suites, before.Suites)
 	}
 
 	for _, suite := range report.Suites {
 		for _, c := range suite.Cases {
 			if c.Problem != "" {
 				remark := Remark{Rule: "test", Level: lint.Error, File: suite.Path, Line: c.Line, Text: c.Name + "\n" + c.Detail}
+				remark.Failure = unmet[c]
 				step.Remarks = append(step.Remarks, remark)
 			}
 		}
@@ -106,9 +108,9 @@ func (r *run) testHead() (Step, error) {
 	return step, nil
 }
 
-// runTests counts a test that cannot be read or run as failed.
-func runTests(f *folder.Folder) testfile.Report {
-	var report testfile.Report
+// runTests returns the report, and the answers behind the cases that fail. A test that cannot be read or run counts as failed.
+func runTests(f *folder.Folder) (report testfile.Report, unmet map[testfile.Case]*testfile.Asked) {
+	unmet = map[testfile.Case]*testfile.Asked{}
 	for _, b := range f.Broken {
 		report.Suites = append(report.Suites, testfile.Broken(filepath.Base(b.Path), b.Path, b.Err))
 	}
@@ -123,12 +125,16 @@ func runTests(f *folder.Folder) testfile.Report {
 
 		suite := testfile.Suite{Name: t.Name, Path: t.Path}
 		for _, one := range asked {
-			suite.Cases = append(suite.Cases, one.Case(t.Path))
+			c := one.Case(t.Path)
+			suite.Cases = append(suite.Cases, c)
+			if !one.Passed() {
+				unmet[c] = &one
+			}
 		}
 		suite.Took = time.Since(start)
 		report.Suites = append(report.Suites, suite)
 	}
-	return report
+	return report, unmet
 }
 
 // dropOldFailures removes from head the expectations that fail in base in the same way, and returns their number.

@@ -134,6 +134,7 @@ func (r *run) validation(snap *filesource.Snapshot, problems []source.Problem) S
 			File:  cmp.Or(p.File, r.sides.Head.Name()),
 			Line:  p.Line,
 			Text:  spell.Printable(strings.TrimPrefix(p.Field+": "+p.Text, ": ")),
+			Parts: partsOf(p),
 		}
 		if p.Warning {
 			remark.Level = lint.Note

@@ -24,6 +24,10 @@ type item struct {
 	details []string
 	causes  []string // the rules and policies that it names
 	hint    string   // a flag to try; it stands before the details
+
+	// Only for a style with fields.
+	change    *simulate.Change
+	uncertain []string
 }
 
 func (it item) linesBelow(hints bool) []string {
@@ -38,6 +42,8 @@ type style struct {
 	quote func(string) string
 	most  int  // names of a list
 	plain bool // for people only: verdicts and made-up pods are put into words
+
+	fields bool // the caller lays out the causes, so the details lack them
 }
 
 var (
@@ -115,7 +121,9 @@ func (s style) sections(d simulate.Difference) []section {
 		{"Added or removed", append(s.named("new", d.Came), s.named("gone, not compared", d.Gone)...)},
 	}
 	for _, u := range d.Uncertain {
-		if it := itemNaming(all, u.ReportedAs); it != nil {
+		if it := itemNaming(all, u.ReportedAs); it != nil && s.fields {
+			it.uncertain = append(it.uncertain, s.uncertainRules(u, "")...)
+		} else if it != nil {
 			it.details = append(it.details, s.uncertainRules(u, "also for pods that were not read: ")...)
 		}
 	}
@@ -165,6 +173,9 @@ func (s style) uncertain(d simulate.Difference) (out []item) {
 }
 
 func (s style) uncertainRules(u simulate.UncertainChange, prefix string) []string {
+	if s.fields && len(u.InWords) > 0 {
+		u.Rules = u.InWords
+	}
 	shown := min(len(u.Rules), s.most)
 	lines := mapped(u.Rules[:shown], func(rule string) string { return prefix + s.quote(rule) })
 	if shown < len(u.Rules) {
@@ -197,7 +208,11 @@ func (s style) changes(d simulate.Difference, risk simulate.Risk) (out []item) {
 			it.text += " (" + c.Family + ")"
 		}
 		it.text += ": " + s.turn(c.Old.Verdict, c.New.Verdict)
-		it.details = append(s.causes("was", c.Old), s.causes("now", c.New)...)
+		if s.fields {
+			it.change = &c
+		} else {
+			it.details = append(s.causes("was", c.Old), s.causes("now", c.New)...)
+		}
 		it.causes = slices.Concat(c.Old.Rules, c.New.Rules)
 		out = append(out, it)
 	}
@@ -318,6 +333,28 @@ func DiffList(w io.Writer, d simulate.Difference, hints bool) error {
 		}
 	}
 	return b.Flush()
+}
+
+// DiffItem is one change of a difference, for a caller that lays it out.
+type DiffItem struct {
+	Text      string           // its first line
+	Change    *simulate.Change // nil unless a verdict changes
+	Details   []string         // without the rules of Change
+	Uncertain []string         // what the same rules may do to pods that were not read
+	Hint      string           // a flag to try
+}
+
+// DiffItems returns the changes in the order of DiffList. With inWords, rare verdicts and made-up pods are put into
+// words. Without it, each Text is the line of DiffList.
+func DiffItems(d simulate.Difference, inWords bool) (items []DiffItem) {
+	s := textStyle
+	s.plain, s.fields = inWords, true
+	for _, section := range s.sections(d) {
+		for _, it := range section.items {
+			items = append(items, DiffItem{Text: it.text, Change: it.change, Details: it.details, Uncertain: it.uncertain, Hint: it.hint})
+		}
+	}
+	return items
 }
 
 // DiffLines returns one line for each change, without its rules, in the words of a summary.

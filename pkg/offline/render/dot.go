@@ -14,7 +14,7 @@ func Dot(w io.Writer, tables []simulate.Table) error {
 	b := bufio.NewWriter(w)
 	b.WriteString("strict digraph policies {\n  rankdir=LR\n  labeljust=l\n  node [shape=box, style=rounded]\n")
 	b.WriteString(`  label="an arrow is an allowed connection\l"`)
-	for _, line := range legend(tables) {
+	for _, line := range legend(tables, groupMembers) {
 		for _, part := range wrap(line, legendWidth) {
 			fmt.Fprintf(b, "\n    + \"%s\\l\"", dotText(part))
 		}

@@ -73,7 +73,7 @@ func HTML(w io.Writer, tables []simulate.Table) error {
 	}
 	b := bufio.NewWriter(w)
 	if err := t.Execute(b, map[string]any{
-		"Tables": tables, "Colours": template.CSS(colours.String()), "Letters": letterLegend(printable), "Legend": legend(tables),
+		"Tables": tables, "Colours": template.CSS(colours.String()), "Letters": letterLegend(printable), "Legend": legend(tables, groupInWords),
 	}); err != nil {
 		return err
 	}

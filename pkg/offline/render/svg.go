@@ -45,7 +45,7 @@ func SVG(w io.Writer, tables []simulate.Table) error {
 		x += onGrid(textWidth(l.meaning) + cellSize*3/2)
 	}
 	p.y += cellSize * 5 / 4
-	for _, line := range legend(tables) {
+	for _, line := range legend(tables, groupInWords) {
 		for i, part := range wrap(line, legendWidth) {
 			p.text(cellSize*(1+min(i, 1)), part)
 			p.y += fontSize * 3 / 2

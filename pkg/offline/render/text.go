@@ -39,8 +39,31 @@ func letterLegend(quote func(string) string) string {
 	return strings.Join(parts, ", ")
 }
 
+// Legend returns the sentences that explain the letters and the names of tables.
+func Legend(tables []simulate.Table) []string {
+	return append([]string{letterLegend(printable)}, legend(tables, groupInWords)...)
+}
+
+// groupMembers explains the name of a group in the formats that programs read too.
+func groupMembers(g simulate.Group) string {
+	return g.Name + " stands for " + strings.Join(g.Members, ", ")
+}
+
+// groupInWords is groupMembers for people, which does not repeat the name of a block.
+func groupInWords(g simulate.Group) string {
+	if len(g.Except) == 0 {
+		return groupMembers(g)
+	}
+
+	var holes []string
+	for _, prefix := range g.Except {
+		holes = append(holes, prefix.String())
+	}
+	return g.Name + " does not include " + strings.Join(holes, ", ")
+}
+
 // legend returns the sentences that explain the names and the split cells of tables.
-func legend(tables []simulate.Table) (out []string) {
+func legend(tables []simulate.Table, explain func(simulate.Group) string) (out []string) {
 	seen := map[string]bool{}
 	add := func(text string) {
 		if !seen[text] {
@@ -49,7 +72,7 @@ func legend(tables []simulate.Table) (out []string) {
 	}
 	for _, t := range tables {
 		for _, r := range t.Rows {
-			if slices.ContainsFunc(r.Cells, func(c string) bool { return len(c) > 1 }) {
+			if slices.ContainsFunc(r.Cells, func(c string) bool { return strings.Contains(c, "/") }) {
 				add("a cell with two letters differs between the address families: IPv4/IPv6")
 			}
 		}
@@ -59,7 +82,7 @@ func legend(tables []simulate.Table) (out []string) {
 	}
 	for _, t := range tables {
 		for _, g := range t.Groups {
-			add(g.Name + " stands for " + strings.Join(g.Members, ", "))
+			add(explain(g))
 		}
 	}
 	return out
@@ -107,8 +130,7 @@ func Text(w io.Writer, tables []simulate.Table) error {
 		}
 		b.WriteByte('\n')
 	}
-	fmt.Fprintf(b, "# %s\n", letterLegend(printable))
-	return comments(b, tables)
+	return comments(b, Legend(tables))
 }
 
 // Lab writes the result of Cluster.LabTables in the form of a lab's expected table.
@@ -117,11 +139,11 @@ func Lab(w io.Writer, tables []simulate.Table) error {
 	for _, t := range tables {
 		grid(b, t.Title, t.Columns, t.Rows)
 	}
-	return comments(b, tables)
+	return comments(b, legend(tables, groupMembers))
 }
 
-func comments(b *bufio.Writer, tables []simulate.Table) error {
-	for _, line := range legend(tables) {
+func comments(b *bufio.Writer, lines []string) error {
+	for _, line := range lines {
 		fmt.Fprintf(b, "# %s\n", line)
 	}
 	return b.Flush()
@@ -204,7 +226,7 @@ func Markdown(w io.Writer, tables []simulate.Table) error {
 		b.WriteByte('\n')
 	}
 	fmt.Fprintf(b, "- %s\n", letterLegend(code))
-	for _, line := range legend(tables) {
+	for _, line := range legend(tables, groupMembers) {
 		fmt.Fprintf(b, "- %s\n", plain(line))
 	}
 	return b.Flush()

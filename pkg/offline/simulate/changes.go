@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"github.com/weirnet/weir/pkg/policy/types"
 )
 
 // Risk says how dangerous a change is; the lowest is the most dangerous.
@@ -49,6 +51,8 @@ type Outcome struct {
 	Verdict   string   `json:"verdict"` // allow, deny, "no pod", or one with "limited" (see shifts); of a Service or an Ingress also "partly allow" and "no backends"
 	Rules     []string `json:"rules"`
 	MoreRules int      `json:"moreRules,omitempty"` // the number of rules that are not listed
+
+	Refs []types.RuleRef `json:"-"` // one for each of Rules
 }
 
 // maxRules is the most rules that an Outcome lists.
@@ -256,6 +260,7 @@ func (c *Cluster) outcome(verdict string, rules []int) Outcome {
 	o := Outcome{Verdict: verdict, Rules: []string{}, MoreRules: max(0, len(rules)-maxRules)}
 	for _, n := range rules[:len(rules)-o.MoreRules] {
 		o.Rules = append(o.Rules, c.refs[n-1].String())
+		o.Refs = append(o.Refs, *c.refs[n-1])
 	}
 	return o
 }

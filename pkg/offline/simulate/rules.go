@@ -22,7 +22,20 @@ func (c ownedClause) inWords() rulediff.Clause {
 		out.Effect = c.verdict.String()
 		out.Peer, out.Port = c.peerInWords(), c.portInWords()
 	}
+
+	// "world" would hide that a CIDR covers only one address family.
+	if cidr := c.who.CIDR; cidr != nil && cidr.Prefix.Bits() == 0 {
+		out.Peer = cidr.Prefix.String() + strings.TrimPrefix(out.Peer, WorldName)
+	}
 	return out
+}
+
+// matchedBy says that a pod or a namespace has gained the labels which a clause selects, or has lost them.
+func (c ownedClause) matchedBy(name string, gained bool) string {
+	if gained {
+		return name + " now has the labels for this rule: " + c.String()
+	}
+	return name + " no longer has the labels for this rule: " + c.String()
 }
 
 // subjectInWords leaves out the namespace that the name of the policy has already.

@@ -2,6 +2,7 @@ package simulate
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -58,6 +59,8 @@ type Row struct {
 type Group struct {
 	Name    string   `json:"name"`
 	Members []string `json:"members"`
+	// Except holds the holes of a group that is one block of addresses.
+	Except []netip.Prefix `json:"-"`
 }
 
 // maxCells is the most cells of a table.
@@ -208,11 +211,16 @@ func (t *tabulator) legend(shown []*group) []Group {
 		if g.kin == entityPrefix {
 			t.note(entityPrefix + "NAME is an entity that a rule selects and of which the folder has no member")
 		}
-		for _, r := range unite(g.regions) {
+		regions := unite(g.regions)
+		for _, r := range regions {
 			members = append(members, regionName(r))
 		}
+		group := Group{Name: name, Members: members}
+		if len(members) == 1 && len(regions) == 1 && regions[0].Prefix.String() == name {
+			group.Except = regions[0].Except
+		}
 		if !slices.Equal(members, []string{name}) {
-			out = append(out, Group{name, members})
+			out = append(out, group)
 		}
 	}
 	if slices.ContainsFunc(t.columns, func(c column) bool { return c.port == otherName }) {

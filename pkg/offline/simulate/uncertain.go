@@ -20,6 +20,8 @@ type UncertainChange struct {
 	Rules   []string `json:"rules"` // such as "adds allow of ingress from app=web on 80/TCP"
 	// ReportedAs is set if the certain changes name all these rules, or their policy. It is one of those names.
 	ReportedAs string `json:"reportedAs,omitempty"`
+	// InWords says the same as Rules, for people. It may be empty.
+	InWords []string `json:"-"`
 }
 
 // ownedClause is a clause with what its keys stand for.
@@ -90,6 +92,7 @@ func (d *differ) uncertain() {
 		for _, c := range sets[i].all {
 			verb := [...]string{"removes", "adds"}[i]
 			shown := true // whether a verdict with this rule may stand for the change
+			words := verb + " " + c.String()
 			if sets[1-i].has[c.clause] {
 				name, isPod := moved.onlyOn(i, c)
 				if name == "" {
@@ -97,6 +100,7 @@ func (d *differ) uncertain() {
 				}
 				verb = "by the labels of " + name + ", " + verb
 				shown = isPod
+				words = c.matchedBy(name, i == 1)
 			} else if !partial || sets[1-i].anyNear(c, c.impliedBy) {
 				continue
 			}
@@ -120,6 +124,7 @@ func (d *differ) uncertain() {
 			u := &d.Uncertain[n]
 			u.MayOpen = u.MayOpen || opens
 			u.Rules = append(u.Rules, verb+" "+c.String())
+			u.InWords = append(u.InWords, words)
 			if cause == "" || !shown {
 				u.ReportedAs = ""
 			}
@@ -128,6 +133,7 @@ func (d *differ) uncertain() {
 
 	for i := range d.Uncertain {
 		d.Uncertain[i].Rules = slices.Compact(d.Uncertain[i].Rules)
+		d.Uncertain[i].InWords = slices.Compact(d.Uncertain[i].InWords)
 	}
 }
 
