@@ -51,7 +51,7 @@ func TestAWrongExpectationFailsWithItsExplanation(t *testing.T) {
 	require.Contains(t, out, `
   IPv4: expected allow, got deny
   ops/scanner -> shop/db 5432/TCP: deny
-    egress of ops/scanner: allowed, because no egress policy selects this pod
+    egress of ops/scanner: allow, because no egress policy selects this pod
     ingress of shop/db: deny by CiliumNetworkPolicy shop/operators ingressDeny[0] (`+dir+`/policies.yaml:96)
       overridden: allow by CiliumNetworkPolicy shop/operators ingress[0] (`+dir+`/policies.yaml:92), because a deny beats an allow
       isolated by CiliumNetworkPolicy shop/operators, NetworkPolicy shop/db, NetworkPolicy shop/default-deny

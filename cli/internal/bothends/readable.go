@@ -15,7 +15,7 @@ import (
 // Wording prints explanations for people. Their Text cannot change, because it is in the JSON, and older CLIs read it.
 type Wording struct {
 	Offline    bool // no agent has answered, so there is no "this node"
-	OnTerminal bool // else "allow by RULE" and "deny by RULE" stay, which scripts search for
+	OnTerminal bool // else each direction begins with "allow" or "deny", which scripts search for
 }
 
 // Text prints an explanation with all its parts.
@@ -54,7 +54,6 @@ func (w Wording) reword(end *whytext.End, d direction, peer gen.Peer, j *gen.Dir
 	if j != nil && j.Proxy == "" {
 		if decision, policies := byDefault(d, j.Rule); decision != "" {
 			end.Decision, end.Details = decision, append(policies, end.Details...)
-			return
 		}
 	}
 	if !w.OnTerminal || j == nil {
@@ -104,17 +103,17 @@ func byDefault(d direction, rule gen.Rule) (decision string, policies []string) 
 	is := func(ref types.RuleRef) (engine string, ok bool) { return strings.CutPrefix(rule.Text, ref.String()) }
 
 	if engine, ok := is(types.RuleRef{Kind: types.KindNotIsolated, Order: &types.Order{}}); ok {
-		return "allowed, because every tier has passed it on" + engine, nil
+		return "allow, because every tier has passed it on" + engine, nil
 	}
 	for _, subject := range []string{"pod", "node"} {
 		if engine, ok := is(types.RuleRef{Kind: types.KindNotIsolated, Node: subject == "node"}); ok {
-			return fmt.Sprintf("allowed, because no %s policy selects this %s%s", d, subject, engine), nil
+			return fmt.Sprintf("allow, because no %s policy selects this %s%s", d, subject, engine), nil
 		}
 		if engine, ok := is(types.RuleRef{Kind: types.KindDefaultDeny, Node: subject == "node", Isolated: isolating}); ok && len(isolating) > 0 {
 			for _, p := range isolating {
 				policies = append(policies, "the "+subject+" is selected by "+p.Placed()+engine)
 			}
-			return "denied, because no rule allows it (default deny)", policies
+			return "deny, because no rule allows it (default deny)", policies
 		}
 	}
 	return "", nil

@@ -31,7 +31,7 @@ func TestTheWordingKeepsEveryRemarkOfAnAgent(t *testing.T) {
 
 	require.Equal(t, `t/a -> 192.0.2.1 80/TCP: deny
   a note about the address
-  egress of t/a: denied, because no rule allows it (default deny)
+  egress of t/a: deny, because no rule allows it (default deny)
     the pod is selected by NetworkPolicy t/closed, which Calico enforces
     but let through, because t/a is in audit mode
     would be allowed with a change
