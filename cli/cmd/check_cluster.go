@@ -20,9 +20,10 @@ func (a *app) checkBeforeInstall() *cobra.Command {
 		Use:   "cluster",
 		Short: "tell before the install whether chained mode fits, and print the helm command",
 		Args:  exactArgs(0),
-		Long: "Reads the cluster of the kubeconfig, which needs no Weir, and changes nothing. Names the platform, the kernels, the runtimes,\n" +
-			"the network plugin and other policy engines, as far as the API shows them, and what will not work.\nThe findings are explained at https://weirnet.github.io/weir/chained-reference/#before-the-install\n" +
-			"Exit code 1 if something prevents the install, and otherwise 2 if some objects could not be read.",
+		Long: "The check reads the cluster of the kubeconfig, which needs no Weir, and changes nothing. " +
+			"It names the platform, the kernels, the runtimes, the network plugin, other policy engines, and what will not work.\n\n" +
+			"Exit code 1 if something prevents the install, and otherwise 2 if some objects could not be read. " +
+			"See https://weirnet.github.io/weir/chained-reference/#before-the-install",
 		Example: "  weir check cluster --context prod   # (needs a cluster)",
 		RunE: func(c *cobra.Command, _ []string) error {
 			kube, err := kubeclient.New(cluster.options)
@@ -34,11 +35,7 @@ func (a *app) checkBeforeInstall() *cobra.Command {
 				return err
 			}
 
-			err = a.show(report, func() error {
-				_, err := fmt.Fprint(a.out, surveyText(report))
-				return err
-			})
-			if err != nil {
+			if err := a.show(report, func() error { return printSurvey(a.stdout(), report) }); err != nil {
 				return err
 			}
 
@@ -53,44 +50,60 @@ func (a *app) checkBeforeInstall() *cobra.Command {
 	})
 }
 
-func surveyText(r survey.Report) string {
-	var text strings.Builder
-	line := func(parts ...string) { text.WriteString(printable(strings.Join(parts, "")) + "\n") }
+// printSurvey gives a terminal the verdict first. A pipe has it after the findings.
+func printSurvey(out stream, r survey.Report) error {
+	verdict := surveyVerdict(r)
+	facts := []string{
+		"Kubernetes:     " + r.Kubernetes,
+		"Platform:       " + cmp.Or(r.Platform, "none recognised"),
+		"Kernels:        " + withNodeCounts(r.Kernels),
+		"Runtimes:       " + withNodeCounts(r.Runtimes),
+		"Plugins:        " + cmp.Or(strings.Join(r.Plugins, ", "), "none recognised"),
+		"Policy engines: " + cmp.Or(strings.Join(r.Engines, ", "), "none recognised"),
+	}
 
-	line("Kubernetes:     ", r.Kubernetes)
-	line("Platform:       ", cmp.Or(r.Platform, "none recognised"))
-	line("Kernels:        ", withNodeCounts(r.Kernels))
-	line("Runtimes:       ", withNodeCounts(r.Runtimes))
-	line("Plugins:        ", cmp.Or(strings.Join(r.Plugins, ", "), "none recognised"))
-	line("Policy engines: ", cmp.Or(strings.Join(r.Engines, ", "), "none recognised"))
+	var err error
+	if out.isTerminal() {
+		err = out.answer(verdict, facts, "")
+	} else {
+		err = out.print(append(facts, "")...)
+	}
 
-	line()
 	for _, f := range r.Findings {
-		line(f.Severity, " ", f.Code, ": ", f.Text)
-		line("  next: ", f.Next)
+		err = cmp.Or(err, out.printFinding(f.Severity+" "+f.Code+": "+f.Text, nil, f.Next))
 	}
 	for _, what := range r.Unread {
-		line("not read: ", what)
+		err = cmp.Or(err, out.print("not read: "+what))
 	}
 	for _, what := range r.Unseen {
-		line("not seen: ", what)
+		err = cmp.Or(err, out.print("not seen: "+what))
 	}
 
-	line()
-	switch r.Verdict {
-	case survey.Blocked:
-		line("Do not install now; the lines above say why, and what to do.")
-	case survey.Unknown:
-		line("No verdict, because not all could be read. https://weirnet.github.io/weir/kubectl/#rbac lists the rights that the check needs.")
-	default:
-		if slices.ContainsFunc(r.Findings, func(f survey.Finding) bool { return f.Code == survey.NoRoom }) {
-			line("The install can evict pods from the nodes without room, so make room first.")
-		}
-		line("Nothing that was seen prevents an audit. Install with:")
-		line("  ", r.Command)
+	mayInstall := r.Verdict != survey.Blocked && r.Verdict != survey.Unknown
+	switch {
+	case err != nil:
+		return err
+	case !out.isTerminal() && mayInstall:
+		return out.print("", verdict+" Install with:", "  "+r.Command)
+	case !out.isTerminal():
+		return out.print("", verdict)
+	case mayInstall:
+		return out.printCommands("install with:", r.Command)
 	}
+	return nil
+}
 
-	return text.String()
+func surveyVerdict(r survey.Report) string {
+	const fits = "Nothing that was seen prevents an audit."
+	switch {
+	case r.Verdict == survey.Blocked:
+		return "Do not install now; the findings say why, and what to do."
+	case r.Verdict == survey.Unknown:
+		return "No verdict, because not all could be read. https://weirnet.github.io/weir/kubectl/#rbac lists the rights that the check needs."
+	case slices.ContainsFunc(r.Findings, func(f survey.Finding) bool { return f.Code == survey.NoRoom }):
+		return "The install can evict pods from the nodes without room, so make room first. " + fits
+	}
+	return fits
 }
 
 func withNodeCounts(counts map[string]int) string {

@@ -3,6 +3,7 @@ package cmd
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -10,27 +11,32 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/internal/recording"
+	"github.com/weirnet/weir/internal/offline/staged"
+	"github.com/weirnet/weir/internal/offline/warnings"
 	"github.com/weirnet/weir/pkg/spell"
 )
+
+// briefWarningWidth is the length of a shortened warning where there is no terminal.
+const briefWarningWidth = 100
 
 func (a *app) checkEnforcement() *cobra.Command {
 	var query enforcementFlags
 	c := &cobra.Command{
 		Use:   "enforcement",
 		Short: "list the connections that enforcement, new policies or an uninstall would end",
-		Long: "Judges the recorded and the open connections by the policies in force, as if no pod were audited. With -f the policies\n" +
-			"of a file count too, and replace those of the same name; nothing is applied.\n" +
-			"NAMESPACE is that of the pod whose policy decides. A connection is cut if that policy denies it. It is reset if it must\n" +
-			"enter or leave the proxy, or needs a new lookup; its client can connect again at once. A line with the effect unjudged\n" +
-			"says why there is no verdict. The last lines count the connections that are denied already, and say what the record\n" +
-			"covers and which workloads are settled. Exit code 1 if enforcement would cut a connection.\n" +
-			"A line \"no longer allowed\" names what the files take away from the policies in force, whether it was recorded or not.",
-		Args:    exactArgs(0),
-		Example: "  weir check enforcement -n shop --since 7d\n  weir check enforcement --live -f policies/shop.yaml   # before you apply it (needs a cluster)",
-		RunE:    func(c *cobra.Command, _ []string) error { return a.runCheckEnforcement(c, &query) },
+		Long: "The recorded and the open connections are judged by the policies in force, as if no pod were audited. " +
+			"With -f, the policies of a file count too, and replace those of the same name. Nothing is applied.\n\n" +
+			"NAMESPACE is that of the pod whose policy decides. A connection is cut if that policy denies it. " +
+			"It is reset if it must enter or leave the proxy, or needs a new lookup; its client can connect again at once. " +
+			"The effect unjudged comes with its reason. \"no longer allowed\" names what the files take away, recorded or not.\n\n" +
+			"Each kind of warning gets one line, and -o wide gives all details. Exit code 1 if enforcement would cut a connection.",
+		Annotations: map[string]string{moreFormats: "wide"},
+		Args:        exactArgs(0),
+		Example:     "  weir check enforcement -n shop --since 7d\n  weir check enforcement --live -f policies/shop.yaml   # before you apply it (needs a cluster)",
+		RunE:        func(c *cobra.Command, _ []string) error { return a.runCheckEnforcement(c, &query) },
 	}
 
-	c.Flags().StringArrayVarP(&query.files, "filename", "f", nil, "also judge by the policies in this `FILE` or folder; - is the standard input")
+	c.Flags().StringArrayVarP(&query.files, "filename", "f", nil, "also judge by the policies in this `FILE` or directory; - is the standard input")
 	c.Flags().BoolVar(&query.failOnRemoval, "fail-on-removal", false, "exit with code 1 if the files stop allowing anything, even if it was not recorded")
 	query.flags(c, "only what the policies of the pods in this `NAMESPACE` cause (default: all)")
 	query.addSettledFlag(c)
@@ -78,19 +84,48 @@ func (a *app) runCheckEnforcement(c *cobra.Command, q *enforcementFlags) error {
 
 // printRecordedCaveats returns errNo if --require-settled is not met.
 func (a *app) printRecordedCaveats(recorded recording.Outcome, q *enforcementFlags) error {
-	out := a.out
+	out := a.stdout()
 	if a.format == "json" {
-		out = a.errOut
+		out = a.stderr()
 	}
 
 	for _, line := range recorded.Withdrawn {
-		_, _ = fmt.Fprintln(out, "no longer allowed:", printable(line))
+		_ = out.print("no longer allowed: " + line)
 	}
-	for _, w := range recorded.Warnings {
-		_, _ = fmt.Fprintln(out, "warning:", printable(w))
+
+	causes := recorded.ByKind.Causes()
+	isBrief := a.format == "table" && slices.ContainsFunc(causes, func(c warnings.Cause) bool { return c.Title != "" })
+	if isBrief {
+		for _, c := range causes {
+			out.warn(c.Brief(cmp.Or(out.width, briefWarningWidth) - len("warning: ")))
+		}
+	} else {
+		out.printCauses("warning: ", causes)
 	}
+
 	printCoverage(out, recorded.Coverage)
-	return q.reportSettled(out, recorded.Settled)
+	err := q.reportSettled(out, recorded.Settled)
+	if isBrief {
+		_ = out.answer("", nil, "-o wide explains each warning, and says what to do")
+	}
+	return err
+}
+
+// countEffects sums up the table of printDisruptions.
+func countEffects(all []gen.Disruption) string {
+	count := map[string]int{}
+	for _, d := range all {
+		count[d.Effect]++
+	}
+
+	text := spell.Count(count[staged.Cut], "kind") + " of connection would be cut"
+	if n := count[staged.Reset]; n > 0 {
+		text += fmt.Sprintf(", %d would be reset", n)
+	}
+	if n := count[staged.Unjudged]; n > 0 {
+		text += fmt.Sprintf(", and %d could not be judged", n)
+	}
+	return text
 }
 
 func (a *app) printDisruptions(all []gen.Disruption, judged int, namespace string) error {
@@ -102,8 +137,11 @@ func (a *app) printDisruptions(all []gen.Disruption, judged int, namespace strin
 		if namespace != "" {
 			scope += ", by the policies of namespace " + printable(namespace)
 		}
-		_, err := fmt.Fprintln(a.out, "no open connection would be cut or reset,", scope)
-		return err
+		return a.stdout().print("no open connection would be cut or reset, " + scope)
+	}
+
+	if out := a.stdout(); out.isTerminal() {
+		_ = out.print(countEffects(all)) // the table reports a failed write
 	}
 
 	var lines [][]string

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -24,9 +25,9 @@ func (a *app) flowsDenied() *cobra.Command {
 		Use:   "denied",
 		Short: "list the denied connections that still lack a rule",
 		Args:  exactArgs(0),
-		Long: "Lists the connections that were denied in the last hour, each client with the command that allows just these. A denial\n" +
-			"leaves the list once a rule allows it, it succeeds, a deny rule matches it, or one of its ends is gone.\n" +
-			"Exit codes: 0 the list is empty; 1 it is not; 2 the denials of a node are missing.\n" +
+		Long: "The list has the denials of the last hour, each client with the command that allows just these. " +
+			"A denial leaves the list once a rule allows it, it succeeds, a deny rule matches it, or one of its ends is gone.\n\n" +
+			"Exit codes: 0 the list is empty; 1 it is not; 2 the denials of a node are missing. " +
 			"See https://weirnet.github.io/weir/denials/#see-what-is-denied",
 		Example: "  weir flows denied --live -n shop   # (needs a cluster)",
 		RunE:    func(c *cobra.Command, _ []string) error { return a.runFlowsDenied(c.Context(), &q) },
@@ -46,12 +47,10 @@ func (a *app) runFlowsDenied(ctx context.Context, q *historyQuery) error {
 		return err
 	}
 
-	for _, w := range open.Warnings {
-		_, _ = fmt.Fprintln(a.errOut, "warning:", printable(w))
-	}
+	a.stderr().warn(open.Warnings...)
 	err = a.show(open, func() error {
-		defer printCoverage(a.errOut, open.Coverage)
-		return writePrintable(a.out, append(denialLines(open), denialTotals(open)...))
+		defer printCoverage(a.stderr(), open.Coverage)
+		return printDenials(a.stdout(), open)
 	})
 	if err := cmp.Or(err, open.Unasked, q.checkCoverage(open.Coverage)); err != nil {
 		return err
@@ -62,45 +61,69 @@ func (a *app) runFlowsDenied(ctx context.Context, q *historyQuery) error {
 	return nil
 }
 
-// denialLines groups the denials by the command that allows them.
-func denialLines(open recording.OpenDenials) (lines []string) {
+// printDenials groups the denials by the command that allows them.
+func printDenials(out stream, open recording.OpenDenials) (err error) {
 	byCommand := map[string][]recording.OpenDenial{}
 	for _, d := range open.Denials {
 		byCommand[d.Group()] = append(byCommand[d.Group()], d)
 	}
 
-	for _, command := range slices.Sorted(maps.Keys(byCommand)) {
-		group := byCommand[command]
-		shown := group[:min(len(group), denialsPerClient)]
-		for _, d := range shown {
-			line := fmt.Sprintf("%s -> %s %s, at %s, %s ago",
-				d.From, d.To, strings.TrimSpace(d.Port+" "+d.Request), strings.Join(d.At, " and "), age(open.Coverage.Until.Sub(d.Last)))
-			if d.Engine != "" {
-				line += ", blocked by " + d.Engine
-			} else if d.BySwitch {
-				line += ", passed only by the emergency switch"
-			}
-			if d.Unreviewed {
-				line += " (not judged again, so it may be allowed by now)"
-			}
-			lines = append(lines, line)
-		}
-
-		lines = append(lines, "  to allow: "+cmp.Or(recording.CommandFor(shown), "add a rule to the host policy"))
-		if len(group) > len(shown) {
-			lines = append(lines, fmt.Sprintf("  and %d more, which that command leaves denied; -o json lists all", len(group)-len(shown)))
-		}
+	total := spell.Count(len(open.Denials), "open denial")
+	if open.Unasked != nil {
+		total += " on the nodes that answered"
 	}
-	return lines
+
+	if out.isTerminal() {
+		err = out.print(total)
+	}
+	for _, command := range slices.Sorted(maps.Keys(byCommand)) {
+		err = cmp.Or(err, printDenialsOfClient(out, byCommand[command], open.Coverage.Until))
+	}
+	if !out.isTerminal() {
+		err = cmp.Or(err, out.print(total))
+	}
+	return cmp.Or(err, out.print(unlistedDenials(open)...))
 }
 
-// denialTotals also says what the list leaves out.
-func denialTotals(open recording.OpenDenials) []string {
-	lines := []string{spell.Count(len(open.Denials), "open denial")}
-	if open.Unasked != nil {
-		lines[0] += " on the nodes that answered"
+func printDenialsOfClient(out stream, group []recording.OpenDenial, now time.Time) (err error) {
+	shown := group[:min(len(group), denialsPerClient)]
+	var lines []string
+	for _, d := range shown {
+		lines = append(lines, denialLine(d, now))
 	}
 
+	const byHand = "add a rule to the host policy"
+	switch command := recording.CommandFor(shown); {
+	case !out.isTerminal():
+		err = out.print(append(lines, "  to allow: "+cmp.Or(command, byHand))...)
+	case command == "":
+		err = out.answer("", lines, "to allow this, "+byHand)
+	default:
+		err = cmp.Or(out.answer("", lines, ""), out.printCommands("to get the rules that allow this, run:", command))
+	}
+
+	if err != nil || len(group) == len(shown) {
+		return err
+	}
+	return out.print(fmt.Sprintf("  and %d more, which that command leaves denied; -o json lists all", len(group)-len(shown)))
+}
+
+func denialLine(d recording.OpenDenial, now time.Time) string {
+	line := fmt.Sprintf("%s -> %s %s, at %s, %s ago",
+		d.From, d.To, strings.TrimSpace(d.Port+" "+d.Request), strings.Join(d.At, " and "), age(now.Sub(d.Last)))
+	if d.Engine != "" {
+		line += ", blocked by " + d.Engine
+	} else if d.BySwitch {
+		line += ", passed only by the emergency switch"
+	}
+	if d.Unreviewed {
+		line += " (not judged again, so it may be allowed by now)"
+	}
+	return line
+}
+
+// unlistedDenials says what the list leaves out.
+func unlistedDenials(open recording.OpenDenials) (lines []string) {
 	if open.Older > 0 {
 		lines = append(lines, "not listed: "+spell.Count(open.Older, "earlier denial")+" without a rule; --since looks further back")
 	}

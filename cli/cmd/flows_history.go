@@ -2,7 +2,6 @@ package cmd
 
 import (
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -31,9 +30,7 @@ func (f *coverageFlag) checkCoverage(s history.Summary) error {
 		spell.Count(len(s.Gaps), "gap"), s.Gaps[0])
 }
 
-func printCoverage(to io.Writer, s history.Summary) {
-	_, _ = fmt.Fprintln(to, strings.Join(s.Lines(), "\n"))
-}
+func printCoverage(to stream, s history.Summary) { _ = to.print(s.Lines()...) }
 
 // historyQuery holds the flags that ask the local agent, a relay or a cluster for its history.
 type historyQuery struct {
@@ -75,8 +72,8 @@ func (a *app) flowsHistory() *cobra.Command {
 		Use:   "history",
 		Short: "show or save who talked to whom in the last weeks",
 		Args:  exactArgs(0),
-		Long: "Lists each kind of connection once, with the days on which it was seen, and says what the record covers. A saved file\n" +
-			"serves policy suggest, policy unused, and the --replay of policy diff and policy ci. It has clients' addresses and paths.",
+		Long: "Each kind of connection is listed once, with the days on which it was seen.\n\n" +
+			"A saved file serves policy suggest, policy unused, and the --replay of policy diff and policy ci. It has clients' addresses and paths.",
 		Example: "  weir flows history -n shop --since 7d\n  weir flows history -o month.jsonl.gz",
 		RunE: func(c *cobra.Command, _ []string) error {
 			if !slices.Contains([]string{"table", "json", "-"}, output) && !strings.ContainsAny(output, "./") {
@@ -97,7 +94,7 @@ func (a *app) flowsHistory() *cobra.Command {
 				return err
 			}
 
-			defer printCoverage(a.errOut, coverage)
+			defer printCoverage(a.stderr(), coverage)
 			switch output {
 			case "table":
 				return a.printHistory(record)

@@ -63,7 +63,7 @@ func (f *deniedFlags) check(c *cobra.Command, isLive bool) error {
 	case f.workload == "":
 		return usageError{"a denial may be an attack, so --denied needs the workload whose calls you want, as in --for shop/deploy/reviews"}
 	case f.into == "" && c.Flags().Changed("into"):
-		return usageError{"--into is empty; give the folder that holds the policies"}
+		return usageError{"--into is empty; give the directory that holds the policies"}
 	}
 
 	for _, name := range []string{"kind", "max-addresses", "dns", "output-dir", "per-namespace", "shared", "default-deny", "replace", "require-settled", "group-namespaces"} {
@@ -87,7 +87,7 @@ func (a *app) runDenied(c *cobra.Command, args []string, fromAgents bool, q *his
 	files := policyFiles(c)
 	if f.into != "" {
 		if _, err := os.Stat(f.into); err != nil {
-			return fmt.Errorf("--into: %w; give the folder or the file that holds the policies", err)
+			return fmt.Errorf("--into: %w; give the directory or the file that holds the policies", err)
 		}
 		if folder, err = a.openFolder(c, f.into, q, fromAgents && len(args) == 0); err != nil {
 			return fmt.Errorf("--into: %w", err)
@@ -98,7 +98,7 @@ func (a *app) runDenied(c *cobra.Command, args []string, fromAgents bool, q *his
 	}
 
 	o.Namespace = q.Namespace
-	request := denials.Request{Options: o, For: f.workload, From: f.callers, To: f.to, Since: q.Since}
+	request := denials.Request{Options: o, For: f.workload, From: f.callers, To: f.to, Since: q.Since, ShortNames: a.format != "json"}
 	if fromAgents && len(args) == 0 {
 		err = a.askForDenials(c.Context(), q, f, &request, files)
 	} else {
@@ -128,7 +128,7 @@ func (a *app) runDenied(c *cobra.Command, args []string, fromAgents bool, q *his
 	}
 
 	if len(request.Record.Nodes) > 0 {
-		printCoverage(a.errOut, coverage)
+		result.coverage = coverage.Lines()
 	}
 	return a.printDenied(result, folder != nil)
 }
@@ -156,18 +156,17 @@ type deniedResult struct {
 	plan       denials.Plan
 	policies   []denials.Policy
 	changes    []amend.Change
+	coverage   []string
 	configured bool // the calls were not denied yet
 }
 
 func (a *app) printDenied(r deniedResult, intoFiles bool) error {
-	for _, w := range r.plan.Warnings {
-		_, _ = fmt.Fprintln(a.errOut, "warning:", printable(w))
-	}
 	if a.format == "json" {
+		r.printCaveats(a.stderr())
 		return a.printJSON(r.asJSON())
 	}
 	if intoFiles {
-		return r.describe(a.out)
+		return r.describe(a.stdout(), a.stderr())
 	}
 
 	var documents []string
@@ -175,7 +174,12 @@ func (a *app) printDenied(r deniedResult, intoFiles bool) error {
 		documents = append(documents, p.Text)
 	}
 	_, err := io.WriteString(a.out, strings.Join(documents, "---\n"))
-	return cmp.Or(err, r.describe(a.errOut))
+	return cmp.Or(err, r.describe(a.stderr(), a.stderr()))
+}
+
+func (r deniedResult) printCaveats(to stream) {
+	to.printCauses("warning: ", r.plan.Causes(r.plan.Warnings))
+	_ = to.print(r.coverage...)
 }
 
 func (r deniedResult) asJSON() map[string]any {
@@ -193,17 +197,34 @@ func (r deniedResult) asJSON() map[string]any {
 	}
 }
 
-// describe lists the connections that the rules allow, the changed files, and the next step.
-func (r deniedResult) describe(to io.Writer) error {
+// describe prints the result, the caveats and the next step.
+func (r deniedResult) describe(out, errOut stream) error {
+	err := r.printResult(out)
+	r.printCaveats(errOut)
+	out.printCauses("note: ", r.plan.Causes(r.plan.Notes))
+
+	switch {
+	case err != nil || len(r.plan.Allowed) == 0:
+		return err
+	case r.configured:
+		return out.answer("", nil, "review and apply the rules; addresses in code and in Secrets are not seen, so the workload may need more")
+	}
+	return out.answer("", nil, "review and apply the rules, let the workload run, and repeat this command until it adds nothing, "+
+		"because a denied call hides the calls behind it")
+}
+
+// printResult lists the connections that the rules allow, and the changed files.
+func (r deniedResult) printResult(out stream) error {
 	if len(r.plan.Allowed) == 0 {
-		return writePrintable(to, append([]string{r.whyNothing()}, r.plan.Notes...))
+		return out.print(r.whyNothing())
 	}
 
-	evidence := "DENIED"
-	next := "a denied call hides the calls behind it, so review and apply the rules, let the workload run, and repeat this command until it adds nothing"
+	evidence := "denied"
 	if r.configured {
-		evidence = "CONFIGURED"
-		next = "review and apply the rules; addresses in code and in Secrets are not seen, so the workload may need more"
+		evidence = "configured"
+	}
+	if out.isTerminal() {
+		_ = out.print("the rules allow " + spell.Count(len(r.plan.Allowed), evidence+" call")) // the table reports a failed write
 	}
 
 	var rows [][]string
@@ -213,7 +234,7 @@ func (r deniedResult) describe(to io.Writer) error {
 			cmp.Or(printable(c.Place), c.Last.Local().Format(time.DateTime)),
 		})
 	}
-	if err := (&app{out: to}).rows("FROM TO PORT REQUEST RULES "+evidence, rows); err != nil {
+	if err := (&app{out: out.Writer, width: out.width}).rows("FROM TO PORT REQUEST RULES "+strings.ToUpper(evidence), rows); err != nil {
 		return err
 	}
 
@@ -224,18 +245,7 @@ func (r deniedResult) describe(to io.Writer) error {
 	if len(r.changes)+len(r.policies) == 0 {
 		lines = append(lines, "the files have these rules already, so nothing was added; check that no patch replaces them")
 	}
-	lines = append(lines, r.plan.Notes...)
-	lines = append(lines, next)
-	return writePrintable(to, lines)
-}
-
-func writePrintable(to io.Writer, lines []string) error {
-	for _, line := range lines {
-		if _, err := fmt.Fprintln(to, printable(line)); err != nil {
-			return err
-		}
-	}
-	return nil
+	return out.print(lines...)
 }
 
 func (r deniedResult) whyNothing() string {

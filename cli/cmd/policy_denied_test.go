@@ -46,7 +46,7 @@ func TestTheDayAfterOfTheManual(t *testing.T) {
 		code, out, errOut := runWeir(t, args...)
 		require.Equal(t, exitOK, code, errOut)
 		require.Regexp(t, `(?s)shop/wishlist +data/pg +5432/TCP +- +ingress .*added 1 rule to .*repeat this command`, out)
-		require.Contains(t, errOut, "--from: ingress/deployment/ingress-nginx-controller, monitoring/deployment/prometheus")
+		require.Contains(t, errOut, "--from: ingress/ingress-nginx-controller, monitoring/prometheus")
 
 		amended, err := os.ReadFile(policies)
 		require.NoError(t, err)
@@ -85,7 +85,7 @@ func TestDeniedSaysWhatIsWrongWithItsFlags(t *testing.T) {
 		"--for shop/wishlist":                           "need --denied",
 		"--denied --for shop/wishlst":                   "it has shop/deployment/wishlist",
 		"--denied --for shop/wishlist --from nobody":    "--from: the record has no workload",
-		"--denied --for shop/wishlist --into not/there": "give the folder or the file",
+		"--denied --for shop/wishlist --into not/there": "give the directory or the file",
 		"--denied --for shop/wishlist --dns=false":      "--dns is for whole policies",
 		"--denied --for shop/wishlist --live":           "leave out FILE",
 	} {
@@ -100,7 +100,6 @@ func TestSuggestCountsTheDenialsThatItLeavesOut(t *testing.T) {
 	code, _, errOut := runWeir(t, "policy", "suggest", "-n", "shop", newApplication)
 	require.Equal(t, exitOK, code, errOut)
 	require.Regexp(t, `leaves out 3 denied connections.*shop/deployment/wishlist.* --denied --for WORKLOAD`, errOut)
-	require.Contains(t, errOut, "too short to tell")
 }
 
 func TestRequireSettledMakesTheAdviceAGate(t *testing.T) {

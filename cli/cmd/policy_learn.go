@@ -90,7 +90,7 @@ func (a *app) runLearn(c *cobra.Command, workload string, f *learnFlags) error {
 		return fmt.Errorf("no policy isolates %s yet, and learning would cut its callers %s; name those that you want in --from, or give --cut-callers",
 			s.Workload, printable(spell.FirstFew(s.Cut, 20)))
 	}
-	if err := writePrintable(a.out, describeOpening(s.Opening, deadline)); err != nil {
+	if err := a.stdout().print(describeOpening(s.Opening, deadline)...); err != nil {
 		return err
 	}
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -37,18 +36,18 @@ type learnSession struct {
 	written []string     // the calls whose rules the user has got
 }
 
-func (s *learnSession) say(lines ...string) { _ = writePrintable(s.app.out, lines) }
+func (s *learnSession) say(lines ...string) { _ = s.app.stdout().print(lines...) }
 
-func (s *learnSession) once(to io.Writer, prefix string, lines []string) {
+func (s *learnSession) once(to stream, prefix string, lines []string) {
 	for _, line := range lines {
 		if !s.said[line] {
 			s.said[line] = true
-			_ = writePrintable(to, []string{prefix + line})
+			_ = to.print(prefix + line)
 		}
 	}
 }
 
-func (s *learnSession) warn(lines ...string) { s.once(s.app.errOut, "warning: ", lines) }
+func (s *learnSession) warn(lines ...string) { s.once(s.app.stderr(), "warning: ", lines) }
 
 func (s *learnSession) run(ctx context.Context, deadline time.Time) error {
 	// A context with a deadline would give the agents less and less time to answer.
@@ -124,8 +123,8 @@ func (s *learnSession) read(ctx context.Context) error {
 	}
 
 	s.lacking = plan
-	s.once(s.app.out, "", callsOf(plan))
-	s.once(s.app.out, "note: ", plan.Notes)
+	s.once(s.app.stdout(), "", callsOf(plan))
+	s.once(s.app.stdout(), "note: ", plan.Notes)
 	s.warn(plan.Warnings...)
 	return nil
 }

@@ -1,6 +1,7 @@
 package cmd
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"strings"
@@ -92,9 +93,27 @@ func (a *app) writeSuggestion(dir *outputDirectory, p proposal.Proposal, record 
 		}
 
 		lines = append(lines, growthLines(p)...)
-		lines = append(lines, fmt.Sprintf("%s in %s; %s changed", spell.Count(len(p.Policies), "policy"), dir.path, spell.Count(len(written), "file")))
-		return writePrintable(a.out, append(lines, closingLines(p)...))
+		total := fmt.Sprintf("%s in %s; %s changed", spell.Count(len(p.Policies), "policy"), dir.path, spell.Count(len(written), "file"))
+		out := a.stdout()
+		if !out.isTerminal() {
+			return out.printTotal(lines, total, closingLines(p)...)
+		}
+		return cmp.Or(out.printTotal(lines, total, effectLines(p)...), printSuperseded(out, p))
 	})
+}
+
+// printSuperseded gives the commands that delete former policies in a form that can be copied from a terminal.
+func printSuperseded(out stream, p proposal.Proposal) error {
+	if len(p.Superseded) == 0 {
+		return nil
+	}
+
+	var policies, commands []string
+	for _, old := range p.Superseded {
+		policies = append(policies, old.String()+remarkOnFile(old))
+		commands = append(commands, deleteCommand(old))
+	}
+	return cmp.Or(out.answer("superseded:", policies, ""), out.printCommands("after you apply, run:", commands...))
 }
 
 // growthLines sums up a run that has kept earlier suggestions.
@@ -119,16 +138,28 @@ func growthLines(p proposal.Proposal) []string {
 // closingLines end a suggestion with the objects to delete, and with what stays open.
 func closingLines(p proposal.Proposal) (lines []string) {
 	for _, old := range p.Superseded {
-		line := fmt.Sprintf("superseded: %s; after you apply, run kubectl delete %s %s", old, strings.ToLower(old.Kind), old.Name)
-		if old.Namespace != "" {
-			line += " -n " + old.Namespace
-		}
-		if old.File != "" {
-			line += ", and see that " + old.File + " no longer has it"
-		}
-		lines = append(lines, line)
+		lines = append(lines, fmt.Sprintf("superseded: %s; after you apply, run %s%s", old, deleteCommand(old), remarkOnFile(old)))
 	}
+	return append(lines, effectLines(p)...)
+}
 
+func deleteCommand(old types.Resource) string {
+	command := "kubectl delete " + strings.ToLower(old.Kind) + " " + old.Name
+	if old.Namespace != "" {
+		command += " -n " + old.Namespace
+	}
+	return command
+}
+
+func remarkOnFile(old types.Resource) string {
+	if old.File == "" {
+		return ""
+	}
+	return ", and see that " + old.File + " no longer has it"
+}
+
+// effectLines say what a suggestion closes, and what stays open.
+func effectLines(p proposal.Proposal) (lines []string) {
 	if len(p.Retired) > 0 {
 		lines = append(lines, "a group replaces "+spell.Count(len(p.Retired), "policy")+" of single namespaces; in the cluster, those end with their namespaces")
 	}

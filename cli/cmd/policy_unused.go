@@ -22,13 +22,13 @@ func (a *app) policyUnused() *cobra.Command {
 	var recorded replayFlags
 	var remove bool
 	c := o.flags(&cobra.Command{
-		Use:   "unused [FOLDER] --replay FILE",
+		Use:   "unused [DIR] --replay FILE",
 		Short: "list the rules, peers and ports that no recorded connection needs",
-		Long: "Judges the connections in FILE by the policies of FOLDER, and lists each allowing rule, peer and port that none of them\n" +
-			"matches. Deny rules and host policies are never listed. A rule may serve something that did not happen while the\n" +
-			"record was made, such as a failover, so read the last lines. Rules for webhooks, APIServices and public ports count\n" +
-			"as used if weir policy suggest wrote them, or with --live. So do its rules for DNS. Exit code 1 if something is unused.\n" +
-			"With --live it also names the workloads that are gone: no pod, template or recorded connection matches them.\n" +
+		Long: "The connections in FILE are judged by the policies of DIR. Deny rules and host policies are never listed. " +
+			"A rule may serve something that did not happen while the record was made, such as a failover, so read the last lines.\n\n" +
+			"Rules for webhooks, APIServices and public ports count as used if weir policy suggest wrote them, or with --live. " +
+			"So do its rules for DNS. Exit code 1 if something is unused.\n\n" +
+			"With --live, the command also names the workloads that are gone: no pod, template or recorded connection matches them. " +
 			"--remove takes only their rules out of the files, and exits with code 0.",
 		Example: "  weir policy unused policies --replay flows.jsonl   # some rules are unused (exit 1)\n" +
 			"  weir policy unused policies --live --replay month.jsonl.gz --remove   # (needs a cluster)",
@@ -37,7 +37,7 @@ func (a *app) policyUnused() *cobra.Command {
 	})
 
 	c.Flags().StringVar(&recorded.file, "replay", "", "the `FILE` of weir flows history, or of events; - is the standard input")
-	c.Flags().BoolVar(&remove, "remove", false, "with --live: take the rules of the workloads that are gone out of FOLDER")
+	c.Flags().BoolVar(&remove, "remove", false, "with --live: take the rules of the workloads that are gone out of DIR")
 	recorded.addCoverageFlag(c)
 	return o.liveFlags(c)
 }
@@ -49,7 +49,7 @@ func (a *app) runUnused(c *cobra.Command, o *offline, recorded replayFlags, remo
 	isLive := o.usesLive(len(args) == 0)
 	switch {
 	case remove && (len(args) == 0 || filesource.IsStream(args[0])):
-		return usageError{"--remove changes files; give their folder"}
+		return usageError{"--remove changes files; give their directory"}
 	case remove && !isLive:
 		return usageError{"only the cluster can tell a workload that is gone from an idle one; give --live"}
 	}
@@ -86,9 +86,7 @@ func (a *app) runUnused(c *cobra.Command, o *offline, recorded replayFlags, remo
 		if cluster, unread, err = o.live.cluster().Inventory(c.Context()); err != nil {
 			return err
 		}
-		for _, w := range unread {
-			_, _ = fmt.Fprintln(a.errOut, "warning:", printable(w))
-		}
+		a.stderr().warn(unread...)
 		if unread == nil && !isPartial {
 			pods = takeCensus(f, cluster, in.Record)
 		}
@@ -118,7 +116,7 @@ func (a *app) runUnused(c *cobra.Command, o *offline, recorded replayFlags, remo
 	}
 
 	err = a.show(answer, func() error {
-		defer printCoverage(a.out, coverage)
+		defer printCoverage(a.stdout(), coverage)
 		return a.printUnused(unused, gone, len(f.Sketch.Policies), len(connections))
 	})
 	if err == nil && len(unused) > 0 {
@@ -128,6 +126,7 @@ func (a *app) runUnused(c *cobra.Command, o *offline, recorded replayFlags, remo
 }
 
 func (a *app) printUnused(unused []replay.Unused, gone []string, policies, connections int) error {
+	var lines []string
 	for _, u := range unused {
 		what := "the rule"
 		if u.Peer != "" {
@@ -143,13 +142,12 @@ func (a *app) printUnused(unused []replay.Unused, gone []string, policies, conne
 		if u.Caution != "" {
 			line += "; " + u.Caution
 		}
-		_, _ = fmt.Fprintln(a.out, printable(line))
+		lines = append(lines, line)
 	}
 
 	if gone != nil {
-		_, _ = fmt.Fprintln(a.out, printable("gone: "+strings.Join(gone, " ")+"; --remove takes their rules out of the files"))
+		lines = append(lines, "gone: "+strings.Join(gone, " ")+"; --remove takes their rules out of the files")
 	}
-	_, err := fmt.Fprintf(a.out, "%d unused in %s, by %s\n",
-		len(unused), spell.Count(policies, "policy"), spell.Count(connections, "recorded connection"))
-	return err
+	total := fmt.Sprintf("%d unused in %s, by %s", len(unused), spell.Count(policies, "policy"), spell.Count(connections, "recorded connection"))
+	return a.stdout().printTotal(lines, total)
 }

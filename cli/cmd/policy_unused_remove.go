@@ -79,9 +79,7 @@ func (a *app) removeGone(o *offline, path string, pods *census.Census, record *h
 		commands = append(commands, fmt.Sprintf("kubectl delete %s %s -n %s --ignore-not-found", strings.ToLower(policy.Kind), policy.Name, policy.Namespace))
 	}
 
-	for _, w := range warnings {
-		_, _ = fmt.Fprintln(a.errOut, "warning:", printable(w))
-	}
+	a.stderr().warn(warnings...)
 	coverage := record.Summary("")
 	answer := map[string]any{
 		"gone":     append([]string{}, removal.Gone...),
@@ -91,8 +89,8 @@ func (a *app) removeGone(o *offline, path string, pods *census.Census, record *h
 		"coverage": coverage,
 	}
 	return a.show(answer, func() error {
-		defer printCoverage(a.out, coverage)
-		return writePrintable(a.out, describeRemoval(removal.Gone, changes, commands, len(warnings) > 0))
+		defer printCoverage(a.stdout(), coverage)
+		return printRemoval(a.stdout(), removal.Gone, changes, commands, len(warnings) > 0)
 	})
 }
 
@@ -117,14 +115,15 @@ func describeKept(kept []amend.Kept) (lines []string) {
 	return lines
 }
 
-func describeRemoval(gone []string, changes []amend.Change, commands []string, hasWarned bool) (lines []string) {
+func printRemoval(out stream, gone []string, changes []amend.Change, commands []string, hasWarned bool) error {
 	if len(changes) == 0 && hasWarned {
-		return []string{"nothing was removed; the warnings say why"}
+		return out.print("nothing was removed; the warnings say why")
 	}
 	if len(changes) == 0 {
-		return []string{"nothing was removed; the rules of idle workloads stay"}
+		return out.print("nothing was removed; the rules of idle workloads stay")
 	}
 
+	var lines []string
 	for _, name := range gone {
 		lines = append(lines, "gone: "+name)
 	}
@@ -132,11 +131,10 @@ func describeRemoval(gone []string, changes []amend.Change, commands []string, h
 		lines = append(lines, describeChange(c))
 	}
 
-	lines = append(lines,
-		spell.Count(len(changes), "file")+" changed; the rules of idle workloads stay",
+	err := out.printTotal(lines, spell.Count(len(changes), "file")+" changed; the rules of idle workloads stay",
 		"pods that are only made on demand, such as a Job's or an operator's, look gone unless the record has a run; check the difference before you apply it")
-	if commands != nil {
-		lines = append(lines, "kubectl apply deletes no policy, so also run:")
+	if err != nil || commands == nil {
+		return err
 	}
-	return append(lines, commands...)
+	return out.printCommands("kubectl apply deletes no policy, so also run:", commands...)
 }

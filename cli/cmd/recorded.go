@@ -1,7 +1,6 @@
 package cmd
 
 import (
-	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
@@ -13,7 +12,7 @@ import (
 
 // recordedFile is a file of flows whose warnings go to the standard error; "-" is stdin.
 func (a *app) recordedFile(name string, stdin io.Reader) recording.File {
-	warn := func(warning string) { fmt.Fprintln(a.errOut, "warning:", warning) }
+	warn := func(warning string) { a.stderr().warn(warning) }
 	return recording.File{Name: name, Stdin: stdin, Warn: warn}
 }
 

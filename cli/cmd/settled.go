@@ -1,9 +1,6 @@
 package cmd
 
 import (
-	"fmt"
-	"io"
-
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/internal/offline/settled"
@@ -17,15 +14,18 @@ func (f *settledFlag) addSettledFlag(c *cobra.Command) {
 		"exit with code 1 unless every workload is settled: policies from the first two thirds of the record allow its later connections")
 }
 
+// isMet reports whether a command may go on.
+func (f *settledFlag) isMet(r settled.Report) bool { return !f.requireSettled || r.AllSettled() }
+
 // reportSettled prints a report, and returns errNo if it does not meet the flag.
-func (f *settledFlag) reportSettled(to io.Writer, r settled.Report) error {
-	for _, line := range r.Lines() {
-		_, _ = fmt.Fprintln(to, line)
+func (f *settledFlag) reportSettled(to stream, r settled.Report) error {
+	if !r.TooShort || f.requireSettled { // the line about the coverage says how short the record is
+		_ = to.print(r.Lines()...)
 	}
-	if !f.requireSettled || r.AllSettled() {
+	if f.isMet(r) {
 		return nil
 	}
 
-	_, _ = fmt.Fprintln(to, "--require-settled is not met; record for longer, or leave workloads out with --namespace or --since")
+	_ = to.print("--require-settled is not met; record for longer, or leave workloads out with --namespace or --since")
 	return errNo
 }

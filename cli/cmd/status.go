@@ -30,11 +30,10 @@ func (a *app) status() *cobra.Command {
 	var live liveCluster
 	var wait time.Duration
 	c := &cobra.Command{Use: "status", Short: "say whether the agent is well, and list its warnings",
-		Long: "Prints the overall state first, then each warning with its effect, its beginning, and the next command to run. A warning\n" +
-			"breaks enforcement (a policy is not enforced as written), pods (the network of a pod is missing, incomplete or wrong), or\n" +
-			"nothing. Exit codes: 0 no warning breaks anything; 1 a warning breaks something; 2 no agent answers, or it is still\n" +
-			"starting (with --wait: when the time is over).\n" +
-			"For a cluster, the exit code is the highest of all nodes.",
+		Long: "The overall state comes first, then each warning with its effect, its beginning, and the next command to run. " +
+			"A warning breaks enforcement (a policy is not enforced as written), pods (the network of a pod is missing, incomplete or wrong), or nothing.\n\n" +
+			"Exit codes: 0 no warning breaks anything; 1 a warning breaks something; 2 no agent answers, or it is still " +
+			"starting (with --wait: when the time is over). For a cluster, the exit code is the highest of all nodes.",
 		Example: "  weir status --wait 30s\n  weir status --live   # all nodes (needs a cluster)",
 		Args:    exactArgs(0), RunE: func(c *cobra.Command, _ []string) (err error) {
 			wanted := allNodes
@@ -73,7 +72,7 @@ func (a *app) runStatus(c *cobra.Command, all bool, wait time.Duration) error {
 		return err
 	}
 	err = a.show(s, func() error {
-		fmt.Fprintf(a.out, "%s: %s\n", s.Verdict, headline(s))
+		a.printStatusLine("%s: %s", s.Verdict, headline(s))
 		fmt.Fprintf(a.out, "endpoints: %d, ready %d, degraded %d\n", s.Endpoints.Total, s.Endpoints.Ready, s.Endpoints.Degraded)
 		a.printWarnings(s, all)
 		a.printOpenDenials(s, "weir flows denied")
@@ -90,9 +89,9 @@ func (a *app) showStatusOfNodes(nodes []remote.NodeStatus, all bool) error {
 	err := a.show(nodes, func() error {
 		for _, n := range nodes {
 			if s := n.Status; s == nil {
-				fmt.Fprintf(a.out, "== %s: unknown: %s\n", n.Node, n.Problem)
+				a.printStatusLine("== %s: unknown: %s", n.Node, n.Problem)
 			} else {
-				fmt.Fprintf(a.out, "== %s: %s: %s; %d of %d endpoints are ready\n", n.Node, s.Verdict, headline(*s), s.Endpoints.Ready, s.Endpoints.Total)
+				a.printStatusLine("== %s: %s: %s; %d of %d endpoints are ready", n.Node, s.Verdict, headline(*s), s.Endpoints.Ready, s.Endpoints.Total)
 				a.printWarnings(*s, all)
 				a.printOpenDenials(*s, "weir flows denied --live")
 			}
@@ -100,6 +99,11 @@ func (a *app) showStatusOfNodes(nodes []remote.NodeStatus, all bool) error {
 		return nil
 	})
 	return cmp.Or(err, exitOf(statuses...))
+}
+
+// printStatusLine keeps the line breaks of an agent's message.
+func (a *app) printStatusLine(format string, args ...any) {
+	_ = a.stdout().print(strings.Split(fmt.Sprintf(format, args...), "\n")...)
 }
 
 // exitOf returns the error for the highest exit code of some agents. A nil status is not known.
@@ -124,12 +128,12 @@ func (a *app) printWarnings(s gen.Status, all bool) {
 	for _, p := range s.Components {
 		if seen[p.Name]++; !all && kinds[p.Name] > fewAlike && seen[p.Name] > fewAlike {
 			if seen[p.Name] == kinds[p.Name] {
-				fmt.Fprintf(a.out, "%s: %d more; weir status --all lists them\n", p.Name, kinds[p.Name]-fewAlike)
+				a.printStatusLine("%s: %d more; weir status --all lists them", p.Name, kinds[p.Name]-fewAlike)
 			}
 			continue
 		}
 		if p.State == gen.StateOk && p.Next != "" {
-			fmt.Fprintf(a.out, "%s: %s; %s\n", p.Name, p.Message, p.Next)
+			a.printStatusLine("%s: %s; %s", p.Name, p.Message, p.Next)
 		}
 		a.printWarning(p, time.Now())
 	}
@@ -197,7 +201,7 @@ func (a *app) printWarning(p gen.Component, now time.Time) {
 	if p.Subject != "" && !strings.Contains(text, p.Subject) {
 		text = p.Subject + ": " + text
 	}
-	fmt.Fprintf(a.out, "%s: %s: %s\n", p.Name, p.State, text)
+	a.printStatusLine("%s: %s: %s", p.Name, p.State, text)
 	var facts []string
 	if p.Breaks != "" {
 		facts = append(facts, "breaks "+string(p.Breaks))
@@ -206,11 +210,9 @@ func (a *app) printWarning(p gen.Component, now time.Time) {
 		facts = append(facts, fmt.Sprintf("since %s (%s)", p.Since.Local().Format(time.DateTime), age(now.Sub(p.Since))))
 	}
 	if len(facts) > 0 {
-		fmt.Fprintf(a.out, "  %s\n", strings.Join(facts, ", "))
+		facts = []string{strings.Join(facts, ", ")}
 	}
-	if p.Next != "" {
-		fmt.Fprintf(a.out, "  next: %s\n", p.Next)
-	}
+	_ = a.stdout().printFinding("", facts, p.Next)
 }
 
 // age is a duration as people tell it.

@@ -27,20 +27,19 @@ type whyOptions struct {
 func (a *app) why() *cobra.Command {
 	var o whyOptions
 	c := requestFlags(&o.request, &cobra.Command{Use: "why SRC DST:PORT[/PROTO]", Short: "say which rule allows or denies a connection",
-		Long: "SRC and DST are a pod (NAMESPACE/NAME), an endpoint id, or an address; write an IPv6 address or CIDR with a port as\n" +
-			"[ADDRESS]:PORT. A pod in the network of its node (hostNetwork) has the node's identity, so you get the answer for the node.\n" +
-			"A node is node:NAME; this node is also just node.\n" +
-			"A workload is [NAMESPACE/][KIND/]NAME, as in deploy/web, shop/sts/db or web, and stands for its running pods.\n" +
-			"A pod or application of another cluster of the mesh is NAMESPACE/NAME@CLUSTER; only --live can ask for its verdict.\n" +
-			"A cluster IP, node port, host port or load balancer address stands for its backends, each with the source that it sees.\n" +
-			"DST may be a DNS name, which stands for the addresses that the source or the DNS proxy has got for it.\n" +
-			"PORT is a number or the name of a port of the destination. PROTO is TCP if you leave it out. A ping is DST/ICMP; another\n" +
-			"type of ICMP is DST:TYPE/ICMP, where TYPE is a number or a name such as EchoReply.\n" +
-			"Prints the verdict of each direction, the rule that decided with file and line, and the matching rules that it overrode.\n" +
-			"Exit code 1 if the connection is denied, even if an endpoint in audit mode lets it pass; a line says so then.\n" +
-			"An agent judges an end on another node from its own copy of pods and policies, and says so; --live asks that node. If no end\n" +
-			"denies, but the facts or the answer for one are missing, the verdict is \"unknown\" and the exit code is 2. So it is if\n" +
-			"neither end is a pod, a node or a known frontend.\n\n" + manyHelp,
+		Long: "The answer has the verdict of each direction, the rule that decided with file and line, and the matching rules that it overrode.\n\n" +
+			"SRC and DST are a pod (NAMESPACE/NAME), an endpoint id, or an address; write an IPv6 address or CIDR with a port as [ADDRESS]:PORT. " +
+			"A node is node:NAME; this node is also just node. A pod with hostNetwork gets the answer for its node. " +
+			"A workload is [NAMESPACE/][KIND/]NAME, as in deploy/web, shop/sts/db or web, and stands for its running pods. " +
+			"A pod or application of another cluster of the mesh is NAMESPACE/NAME@CLUSTER; only --live can ask for its verdict.\n\n" +
+			"A cluster IP, node port, host port or load balancer address stands for its backends, each with the source that it sees. " +
+			"DST may be a DNS name, which stands for the addresses that the source or the DNS proxy has got for it.\n\n" + manyHelp + "\n\n" +
+			"PORT is a number or the name of a port of the destination. PROTO is TCP if you leave it out. A ping is DST/ICMP; " +
+			"another type of ICMP is DST:TYPE/ICMP, where TYPE is a number or a name such as EchoReply.\n\n" +
+			"An agent judges an end on another node from its own copy of pods and policies, and says so; --live asks that node.\n\n" +
+			"Exit code 1 if the connection is denied, even if audit mode lets it pass. " +
+			"If no end denies, but the facts or the answer for one are missing, the verdict is \"unknown\" and the exit code is 2. " +
+			"So it is if neither end is a pod, a node or a known frontend.",
 		Example: "  weir why shop/frontend shop/api:http\n  weir why 203.0.113.7 shop/db:5432/TCP   # denied (exit 1)",
 		Args:    exactArgs(2), RunE: func(c *cobra.Command, args []string) error { return a.runWhy(c, args, &o) }})
 	c.Flags().VarP(&o.namespace, "namespace", "n", "namespace of pods, workloads and Services that are given without one (default for a cluster: that of the context)")

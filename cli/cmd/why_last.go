@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/cli/internal/layout"
 	"github.com/weirnet/weir/internal/why/rejudge"
 	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/flow/filter"
@@ -37,9 +38,9 @@ func (a *app) withLast(c *cobra.Command, o *whyOptions) *cobra.Command {
 			return err
 		}
 		if a.format != "json" {
-			fmt.Fprintf(a.out, "%s\n\nWith the policies that are in force now:\n", flowLine(e, false))
+			fmt.Fprintf(a.out, "%s\n\nWith the policies that are in force now:\n", layout.Wrap(flowLine(e, false), a.width))
 			if e.L7.Method != "" && e.Verdict == gen.VerdictAllow {
-				fmt.Fprintln(a.out, "(a flow lacks the headers and the query, by which a rule may have allowed it; --header adds one)")
+				_ = a.stdout().print("(a flow lacks the headers and the query, by which a rule may have allowed it; --header adds one)")
 			}
 		}
 		port := e.Destination.Port

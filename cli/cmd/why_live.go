@@ -21,9 +21,9 @@ func (a *app) whyInCluster(ctx context.Context, q whyQuestion, o *whyOptions) (g
 	switch {
 	case err != nil:
 	case engine.HasCalicoPolicies:
-		_, _ = fmt.Fprintln(a.errOut, "warning: Calico's own policies were not judged; weir policy explain --live judges them")
+		a.stderr().warn("Calico's own policies were not judged; weir policy explain --live judges them")
 	case unread != nil && needsOtherKind(e):
-		_, _ = fmt.Fprintln(a.errOut, "warning: a plugin that enforces only NetworkPolicies may block this, and none could be looked for:", printable(unread.Error()))
+		a.stderr().warn("a plugin that enforces only NetworkPolicies may block this, and none could be looked for: " + unread.Error())
 	}
 	return e, err
 }

@@ -54,6 +54,9 @@ func (r *Row) Server() Workload { return WorkloadOf(r.To, r.Example.ToPod) }
 // String returns the name as commands take it.
 func (w Workload) String() string { return w.Namespace + "/" + strings.ToLower(w.Kind) + "/" + w.Name }
 
+// ShortName is String without the kind, as lists of connections have it.
+func (w Workload) ShortName() string { return w.Namespace + "/" + w.Name }
+
 // NodeEntities are the names of nodes, the narrower first.
 var NodeEntities = []string{labels.NameKubeAPIServer, labels.NameRemoteNode, labels.NameHost}
 

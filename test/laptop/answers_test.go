@@ -100,6 +100,9 @@ func (s *enforced) answerOnScreen(t *testing.T, command string) string {
 		cmd.Stdout, cmd.Stderr = terminal, terminal
 		_ = cmd.Run() // the exit code is part of the answer
 	})
+	for line := range strings.Lines(screen) {
+		assert.LessOrEqual(t, len(strings.TrimSuffix(line, "\n")), 100, "%s prints a long line: %s", command, line)
+	}
 	for _, part := range varying {
 		screen = regexp.MustCompile(part[0]).ReplaceAllString(screen, part[1])
 	}

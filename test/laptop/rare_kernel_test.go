@@ -84,7 +84,7 @@ func (s *enforced) configuredCallsGetRules(t *testing.T) {
 
 	warned := []string{`have not run .*shop/worker`, `-> shop/queue 80 \(env QUEUE_HOST\), .* -> vault/db 5432`, `possible .* pay.example.test 80`}
 	all := s.run(t, 0, suggestFiles+" --default-deny -n shop", warned...)
-	all += s.run(t, 0, "weir check enforcement --live -f policies", warned...)
+	all += s.run(t, 0, "weir check enforcement --live -f policies -o wide", warned...)
 
 	const configured = "weir policy suggest --live --configured --for shop/deploy/worker --into policies"
 	all += s.run(t, 0, configured, "unless you give --to vault/db", "unless you give --to pay.example.test")
@@ -93,7 +93,7 @@ func (s *enforced) configuredCallsGetRules(t *testing.T) {
 	all += s.run(t, 0, configured+" --to vault/db,pay.example.test")
 	all += s.run(t, 0, "cat policies/*/*", "configured in env DB_URL")
 	assert.NotContains(t, all, "hunter")
-	assert.NotContains(t, s.run(t, 0, "weir check enforcement --live -f policies"), "configured")
+	assert.NotContains(t, s.run(t, 0, "weir check enforcement --live -f policies -o wide"), "configured")
 	s.run(t, 0, configured, "nothing to add")
 
 	s.applyAndWait(t)

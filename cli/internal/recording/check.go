@@ -11,6 +11,7 @@ import (
 	"github.com/weirnet/weir/cli/internal/workspace"
 	"github.com/weirnet/weir/internal/offline/settled"
 	"github.com/weirnet/weir/internal/offline/staged"
+	"github.com/weirnet/weir/internal/offline/warnings"
 	"github.com/weirnet/weir/pkg/offline/suggest"
 )
 
@@ -93,15 +94,16 @@ func (c Check) judgeRecorded(ctx context.Context, s survey) (Outcome, error) {
 	if err != nil {
 		return Outcome{}, err
 	}
-	result.Warnings = append(result.Warnings, summaryOfDenied(result.Denied, c.Agents.flag())...)
+	result.ByKind = append(result.ByKind, summaryOfDenied(result.Denied, c.Agents.flag())...)
 
 	// This is advice, so its failure does not hide the verdicts.
 	options := suggest.Options{DNS: true, Namespace: c.Namespace}
 	options.Layout.PerNamespace = check.IsCoarse()
 	report, err := settled.Judge(check.Record, result.Connections, check.Cluster, options)
 	if err != nil {
-		result.Warnings = append(result.Warnings, err.Error())
+		result.ByKind = append(result.ByKind, warnings.Of(warnings.Unread, err.Error())...)
 	}
+	result.Warnings = result.ByKind.Lines()
 	return Outcome{Result: result, Settled: report}, nil
 }
 
@@ -157,6 +159,11 @@ func runOnAllNodes(check *staged.Check, engine secondEngine) (staged.Result, err
 
 	result, err := check.Run()
 	result.Denied = slices.DeleteFunc(result.Denied, check.Cluster.HasGoneEnd)
-	result.Warnings = slices.Concat(engine.warnings(), blocked.Warnings(engine.Name, result.Denied), result.Warnings)
+	ofEngine := slices.Concat(
+		warnings.Of(warnings.Unread, engine.warnings()...),
+		warnings.Of(warnings.Blocked, blocked.Warnings(engine.Name, result.Denied)...),
+	)
+	result.Warnings = append(ofEngine.Lines(), result.Warnings...)
+	result.ByKind = append(result.ByKind, ofEngine...)
 	return result, err
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -112,7 +111,8 @@ func (in Recording) Suggest(o suggest.Options) (r suggest.Result, err error) {
 
 	risks = append(risks, in.nodePortWarnings(r.Proposal.AdmitsNodes)...)
 
-	r.Warnings = slices.Concat(warnings.Of(warnings.Unread, in.Warnings...), r.Proposal.Warnings, unallowed, denied, risks).Lines()
+	r.Proposal.Warnings = slices.Concat(warnings.Of(warnings.Unread, in.Warnings...), r.Proposal.Warnings, unallowed, denied, risks)
+	r.Warnings = r.Proposal.Warnings.Lines()
 	return r, err
 }
 
@@ -181,11 +181,11 @@ func (in *Recording) deniedWarnings(leftOut []*traffic.Connection, r suggest.Res
 		return slices.Contains(reopened, c.String()) || in.Cluster.HasGoneEnd(c)
 	})
 	list = append(list, warnings.Of(warnings.Blocked, in.blocked.Warnings(in.engine.Name, leftOut)...)...)
-	return append(list, warnings.Of(warnings.LeftOut, summaryOfDenied(leftOut, in.source)...)...), err
+	return append(list, summaryOfDenied(leftOut, in.source)...), err
 }
 
 // summaryOfDenied counts the denied connections in one line, and those that the emergency switch has let pass in another.
-func summaryOfDenied(all []*traffic.Connection, source string) []string {
+func summaryOfDenied(all []*traffic.Connection, source string) warnings.List {
 	bySwitch := map[string]bool{}
 	for _, c := range all {
 		if c.NeededSwitch {
@@ -194,10 +194,13 @@ func summaryOfDenied(all []*traffic.Connection, source string) []string {
 	}
 
 	dropped := slices.DeleteFunc(slices.Clone(all), func(c *traffic.Connection) bool { return bySwitch[c.String()] })
-	lines := denials.Summary(dropped, source)
+	list := denials.Summary(dropped, source)
 	if len(bySwitch) > 0 {
-		lines = append(lines, fmt.Sprintf("this leaves out %s that only the emergency switch allowed; to allow those of one workload, run: %s --denied --for WORKLOAD",
-			spell.Count(len(bySwitch), "connection"), strings.TrimSpace("weir policy suggest "+source)))
+		cause := warnings.Cause{
+			Problem: "this leaves out " + spell.Count(len(bySwitch), "connection") + " that only the emergency switch allowed",
+			Advice:  denials.AdviceToAllow(source),
+		}
+		list = append(list, warnings.Warning{Kind: warnings.LeftOut, Text: cause.Problem + "; " + cause.Advice, Parts: &cause})
 	}
-	return lines
+	return list
 }

@@ -70,11 +70,11 @@ func (p *planner) mayAllow(d denial, to []string) bool {
 	case p.whyStillDenied(d) == nil && len(p.blockedEnds(d)) == 0 && !d.verdict.NeedsName:
 		return true
 	case call.Host != "" && call.Port == 0:
-		p.warn("%s gets no rule, because its port is not known; write the rule by hand", call)
+		p.warn("%s gets no rule, because its port is not known; write the rule by hand", call.From(p.name(call.Client)))
 	case slices.Contains(to, call.Destination()), isLocal && !call.IsWeak:
 		return true
 	case !d.verdict.NeedsName && !p.passes(d):
-		p.warn("%s gets no rule unless you give --to %s", call, call.Destination())
+		p.warn("%s gets no rule unless you give --to %s", call.From(p.name(call.Client)), call.Destination())
 	}
 	return false
 }

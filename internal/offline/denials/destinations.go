@@ -89,7 +89,7 @@ func (p *planner) toDestinations(all []*traffic.Connection) (selected, others []
 
 	for _, d := range p.destinations {
 		if !slices.ContainsFunc(selected, func(c *traffic.Connection) bool { return d.matches(&c.Row) }) {
-			p.warn("--to %s matches no recent denial of %s", d.text, p.workload)
+			p.warn("--to %s matches no recent denial of %s", d.text, p.name(p.workload))
 		}
 	}
 	return selected, others
@@ -116,7 +116,8 @@ func (p *planner) warnOfBorder(d denial) {
 	default:
 		return
 	}
-	p.warn("the rules allow %s, a call to %s; to allow only some calls, name them with --to", d, where)
+	p.plan.add(&p.plan.Warnings, acrossBorder, fmt.Sprintf("%s (to %s)", d, where),
+		"the rules allow %s, a call to %s; to allow only some calls, name them with --to", d, where)
 }
 
 // noteUnselected names the calls that stay denied because --to has not selected them.

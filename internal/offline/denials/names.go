@@ -2,7 +2,6 @@ package denials
 
 import (
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/internal/offline/warnings"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/spell"
 	"github.com/weirnet/weir/pkg/target"
@@ -175,18 +175,47 @@ func (c callers) includeAsWorld(r *history.Row) bool {
 
 // Summary returns a warning that counts denied connections and names the command that allows them; none if there are none.
 // source is what that command needs to read the same record, such as --live.
-func Summary(denied []*traffic.Connection, source string) []string {
+func Summary(denied []*traffic.Connection, source string) warnings.List {
 	distinct := map[string]bool{}
-	clients := map[string]bool{}
+	var callers, names []string
 	for _, c := range denied {
 		distinct[c.String()] = true
-		clients[c.Caller()] = true
+		caller := c.Caller()
+		name := caller
+		if w := c.Client(); w != (workload{}) {
+			name = w.ShortName()
+		} else if caller == history.UnknownPod { // it would look like a value for the flag
+			caller, name = "an unknown pod", "an unknown pod"
+		}
+		callers, names = append(callers, caller), append(names, name)
 	}
 	if len(distinct) == 0 {
 		return nil
 	}
 
-	command := strings.TrimSpace("weir policy suggest "+source) + " --denied --for WORKLOAD"
-	return []string{fmt.Sprintf("this leaves out %s, from %s; to allow those of one workload, run: %s",
-		spell.Count(len(distinct), "denied connection"), target.Some(slices.Sorted(maps.Keys(clients))), command)}
+	problem := "this leaves out " + spell.Count(len(distinct), "denied connection") + ", from"
+	cause := warnings.Cause{Title: problem, Problem: problem, Subjects: sortedOnce(names), Advice: AdviceToAllow(source)}
+	text := fmt.Sprintf("%s %s; %s", problem, target.Some(sortedOnce(callers)), cause.Advice)
+	return warnings.List{{Kind: warnings.LeftOut, Text: text, Parts: &cause}}
+}
+
+// AdviceToAllow names the command that allows denied connections. source is that of Summary.
+func AdviceToAllow(source string) string {
+	return "to allow those of one workload, run: " + strings.TrimSpace("weir policy suggest "+source) + " --denied --for WORKLOAD"
+}
+
+// name returns a workload for a message. It keeps the kind where the flags would need it.
+func (p *planner) name(w workload) string {
+	if found, err := p.known.find(w.ShortName()); p.ShortNames && err == nil && found == w {
+		return w.ShortName()
+	}
+	return w.String()
+}
+
+// callerName is name for the client of a call, which need not be a workload.
+func (p *planner) callerName(d denial) string {
+	if w := d.Client(); w != (workload{}) {
+		return p.name(w)
+	}
+	return d.Caller()
 }

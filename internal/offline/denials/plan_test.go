@@ -229,7 +229,7 @@ func TestARecordAloneGivesRulesForItsOwnDenials(t *testing.T) {
 			stay = append(stay, c)
 		}
 	}
-	require.Regexp(t, `3 denied connections, from ingress/.*, shop/deployment/wishlist; .* suggest --live --denied --for WORKLOAD$`, Summary(stay, "--live")[0])
+	require.Regexp(t, `3 denied connections, from ingress/.*, shop/deployment/wishlist; .* suggest --live --denied --for WORKLOAD$`, Summary(stay, "--live")[0].Text)
 	require.Empty(t, Summary(nil, "--live"))
 }
 

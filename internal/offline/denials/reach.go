@@ -38,7 +38,7 @@ func (p *planner) noteReach(d denial, additions []Addition) error {
 		isInGroup := slices.ContainsFunc(groups, func(g nsgroup.Group) bool { return g.Has(nsgroup.LabelsOf(pod.labels)) })
 		hasName := pod.owner.Name != "" // a client's node may know only the labels of a backend
 		if hasName && !isEnd && !isInGroup && slices.ContainsFunc(selectors, func(s labels.Selector) bool { return s.Matches(pod.labels) }) {
-			others[pod.owner.String()] = true
+			others[p.name(pod.owner)] = true
 		}
 	}
 	if len(others) > 0 {
@@ -79,8 +79,8 @@ func (p *planner) noteIfOpen(d denial) {
 	switch {
 	case slices.ContainsFunc(p.Policies.Policies, isolates):
 	case slices.ContainsFunc(p.Policies.Policies, pernamespace.IsCoarse):
-		p.note("%s stays open, because no policy isolates it; a whole suggestion closes its namespace", p.workload)
+		p.note("%s stays open, because no policy isolates it; a whole suggestion closes its namespace", p.name(p.workload))
 	default:
-		p.note("%s stays open, because no policy isolates it; a whole suggestion or learning gives it one", p.workload)
+		p.note("%s stays open, because no policy isolates it; a whole suggestion or learning gives it one", p.name(p.workload))
 	}
 }

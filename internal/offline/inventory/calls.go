@@ -51,13 +51,16 @@ func (c Call) Destination() string {
 }
 
 // String describes the call and its place for people. Of the configured value, it shows only host and port.
-func (c Call) String() string {
+func (c Call) String() string { return c.From(c.Client.String()) }
+
+// From is String with another name for the client.
+func (c Call) From(client string) string {
 	text := c.Destination()
 	if c.Port != 0 {
 		text += fmt.Sprint(" ", c.Port)
 	}
 	if c.Client != (history.Workload{}) {
-		text = c.Client.String() + " -> " + text
+		text = client + " -> " + text
 	}
 	return text + " (" + c.Place + ")"
 }

@@ -49,6 +49,7 @@ type Result struct {
 	Withdrawn   []string   // what the policies stop allowing, whether it was recorded or not
 	Judged      int
 	Warnings    []string
+	ByKind      warnings.List // the same, as fields
 	Coverage    history.Summary
 	Connections []*traffic.Connection // all of the record
 	Denied      []*traffic.Connection // that were denied and would stay so; Disruptions leaves them out
@@ -190,7 +191,7 @@ func (q Check) Run() (Result, error) {
 		list = append(list, warnings.Warning{Kind: warnings.CutElsewhere, Subject: fmt.Sprintf("%s (%s)", namespace, c), Text: text})
 	}
 	risks, errRisks := q.Risks(all)
-	r.Warnings = slices.Concat(
+	r.ByKind = slices.Concat(
 		list,
 		risks,
 		q.widenedPolicies(),
@@ -198,7 +199,8 @@ func (q Check) Run() (Result, error) {
 		warnings.Of(warnings.UnseenLabels, unseenLabels...),
 		warnings.Of(warnings.Lifted, lifted...),
 		warnings.Of(warnings.Unread, q.Unread...),
-	).Lines()
+	)
+	r.Warnings = r.ByKind.Lines()
 	return r, cmp.Or(err, errRisks)
 }
 

@@ -49,8 +49,10 @@ func (q Check) forCoarseNamespaces(all warnings.List) (list warnings.List) {
 
 	slices.Sort(idle)
 	slices.Sort(started)
-	if unseen := slices.Concat(idle, started); len(unseen) > 0 {
-		list.Add(warnings.UnseenCalls, spell.FirstFew(unseen, maxUnseen))
+	unseen := warnings.OwnFirst(slices.Concat(idle, started))
+	line := warnings.Warning{Kind: warnings.UnseenCalls, Subject: spell.FirstFew(unseen, maxUnseen)}.String()
+	for _, workload := range unseen {
+		list = append(list, warnings.Warning{Kind: warnings.UnseenCalls, Subject: workload, Text: line})
 	}
 	return list
 }

@@ -65,15 +65,17 @@ func (q Check) deniedCalls(recorded []*traffic.Connection) (list warnings.List, 
 	})
 
 	for i, call := range calls {
-		switch {
-		case mayPass[i]:
-		case call.Host != "":
-			list.Add(warnings.PossibleCall, call.String())
-		case call.Controller != nil || call.Client == history.Workload{}:
-			list.Add(warnings.ClosedBackend, call.String())
-		default:
-			list.Add(warnings.ConfiguredCall, call.String())
+		if mayPass[i] {
+			continue
 		}
+
+		kind := warnings.ConfiguredCall
+		if call.Host != "" {
+			kind = warnings.PossibleCall
+		} else if call.Controller != nil || call.Client == (history.Workload{}) {
+			kind = warnings.ClosedBackend
+		}
+		list = append(list, warnings.Warning{Kind: kind, Subject: call.String(), Short: call.From(call.Client.ShortName())})
 	}
 	return list, err
 }

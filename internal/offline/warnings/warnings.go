@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 )
 
 // Warning needs a Subject if its kind has a heading, and otherwise a Text.
@@ -14,7 +13,9 @@ type Warning struct {
 	Text    string // a whole sentence, for the only warning of its kind
 	IsGone  bool   // its pods will not come back
 
+	Short     string // Subject without the kind of its workload, as the rest of an answer has it; may be empty
 	Namespace string // of its workload, if that decides whether it matters
+	Parts     *Cause // Text as fields, for a kind without a heading; may be nil
 }
 
 // List has warnings in any order.
@@ -53,7 +54,7 @@ func (w Warning) String() string {
 	if w.Text != "" {
 		return w.Text
 	}
-	return headings[w.Kind] + ": " + w.Subject
+	return headings[w.Kind].cause(w.Subject).String()
 }
 
 // Sentences returns one for each warning, sorted.
@@ -69,6 +70,14 @@ func (l List) sorted(textOf func(Warning) string) (texts []string) {
 
 // Lines returns one for each kind, and leaves out what is gone.
 func (l List) Lines() (lines []string) {
+	for _, alike := range l.byKind() {
+		lines = append(lines, alike.cause().String())
+	}
+	return lines
+}
+
+// byKind returns a list for each kind, the most harmful first. It leaves out what is gone.
+func (l List) byKind() (lists []List) {
 	byKind := map[Kind]List{}
 	for _, w := range l {
 		if !w.IsGone {
@@ -77,14 +86,7 @@ func (l List) Lines() (lines []string) {
 	}
 
 	for _, kind := range slices.Sorted(maps.Keys(byKind)) {
-		sentences := byKind[kind].Sentences()
-		if len(sentences) == 1 || headings[kind] == "" {
-			lines = append(lines, strings.Join(sentences, ". Also, "))
-			continue
-		}
-
-		subjects := byKind[kind].sorted(func(w Warning) string { return w.Subject })
-		lines = append(lines, headings[kind]+": "+strings.Join(subjects, ", "))
+		lists = append(lists, byKind[kind])
 	}
-	return lines
+	return lists
 }
