@@ -229,7 +229,7 @@ func TestANamespaceThatTheUserHasClosedGetsNoPolicy(t *testing.T) {
 	t.Run("before", func(t *testing.T) {
 		s := newAdviceScene(t)
 		write(t, "policies/data/own.yaml", denyAll)
-		assert.Contains(t, coarseScene(s), "note: data gets no policy, because that would open what NetworkPolicy data/deny")
+		assert.Contains(t, coarseScene(s), "note: data gets no policy for the whole namespace, because that would open what NetworkPolicy data/deny")
 		assert.False(t, s.allows(pgBouncer, advicePG, 5432))
 	})
 
