@@ -104,7 +104,7 @@ func (a *app) printRecordedCaveats(recorded recording.Outcome, q *enforcementFla
 	}
 
 	printCoverage(out, recorded.Coverage)
-	err := q.reportSettled(out, recorded.Settled)
+	err := q.reportSettled(out, recorded.Settled, false)
 	if isBrief {
 		_ = out.answer("", nil, "-o wide explains each warning, and says what to do")
 	}

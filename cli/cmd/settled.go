@@ -17,9 +17,10 @@ func (f *settledFlag) addSettledFlag(c *cobra.Command) {
 // isMet reports whether a command may go on.
 func (f *settledFlag) isMet(r settled.Report) bool { return !f.requireSettled || r.AllSettled() }
 
-// reportSettled prints a report, and returns errNo if it does not meet the flag.
-func (f *settledFlag) reportSettled(to stream, r settled.Report) error {
-	if !r.TooShort || f.requireSettled { // the line about the coverage says how short the record is
+// reportSettled prints a report, and returns errNo if it does not meet the flag. It calls a record too short only
+// where a long one is needed, as for rules of single workloads. Elsewhere the line about the coverage gives the length.
+func (f *settledFlag) reportSettled(to stream, r settled.Report, needsLongRecord bool) error {
+	if !r.TooShort || needsLongRecord || f.requireSettled {
 		_ = to.print(r.Lines()...)
 	}
 	if f.isMet(r) {
