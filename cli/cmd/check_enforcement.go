@@ -133,6 +133,8 @@ func (a *app) printDisruptions(all []gen.Disruption, judged int, namespace strin
 		scope := "and none of " + spell.Count(judged, "recorded one")
 		if judged == 0 {
 			scope = "but no recorded one was judged"
+		} else if a.stdout().isTerminal() {
+			scope = fmt.Sprintf("nor would a recorded one (%d judged)", judged)
 		}
 		if namespace != "" {
 			scope += ", by the policies of namespace " + printable(namespace)

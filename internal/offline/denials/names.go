@@ -194,7 +194,12 @@ func Summary(denied []*traffic.Connection, source string) warnings.List {
 	}
 
 	problem := "this leaves out " + spell.Count(len(distinct), "denied connection") + ", from"
-	cause := warnings.Cause{Title: problem, Problem: problem, Subjects: sortedOnce(names), Advice: AdviceToAllow(source)}
+	cause := warnings.Cause{
+		Title:    "calls that are denied today are not counted, from",
+		Problem:  problem,
+		Subjects: sortedOnce(names),
+		Advice:   AdviceToAllow(source),
+	}
 	text := fmt.Sprintf("%s %s; %s", problem, target.Some(sortedOnce(callers)), cause.Advice)
 	return warnings.List{{Kind: warnings.LeftOut, Text: text, Parts: &cause}}
 }
