@@ -26,7 +26,7 @@ func (a *app) checkMigration() *cobra.Command {
 	var valuesFile string
 	var accept []string
 	c := o.flags(&cobra.Command{
-		Use:   "migration [FOLDER]",
+		Use:   "migration [DIR]",
 		Short: "tell what a move from Cilium would break, and print the values for Weir's chart",
 		Long: "Reads Cilium's settings, the cilium.io objects, annotations, Gateways and routes from a repository, or with --live from the\n" +
 			"cluster of the kubeconfig. It changes nothing. -o values prints the values for Weir's chart.\nSee https://weirnet.github.io/weir/migrate/#from-cilium\n" +

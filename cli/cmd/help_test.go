@@ -67,6 +67,15 @@ func TestEachHelpBeginsWithItsSummaryAndFits100Columns(t *testing.T) {
 	}
 }
 
+func TestTheHelpSaysDirectory(t *testing.T) {
+	// Scripts use the flag --folder and the value folder of --store.
+	withoutPromisedNames := strings.NewReplacer("--folder", "", "share: folder (", "", `(default "folder")`, "").Replace
+
+	for c, help := range allHelps(t, Root()) {
+		assert.NotRegexp(t, `(?i)folder`, withoutPromisedNames(help), c.CommandPath())
+	}
+}
+
 func TestTheHelpFitsANarrowTerminal(t *testing.T) {
 	var help strings.Builder
 	root := (&app{width: 60}).root()

@@ -13,9 +13,9 @@ import (
 	"github.com/weirnet/weir/pkg/spell"
 )
 
-const replayHelp = "With --replay it compares only recorded connections and requests: those of weir flows history, weir observe -o json, weir " +
-	"monitor -o json, hubble observe -o jsonpb or an export. Their ends have the recorded labels and addresses, so pods that are " +
-	"gone count too."
+const replayHelp = "With --replay, the command compares only recorded connections and requests. The file comes from weir flows history, " +
+	"weir observe -o json, weir monitor -o json, hubble observe -o jsonpb or an export. " +
+	"Clients and servers keep their recorded labels and addresses, so pods that are gone count too."
 
 // replayFlags choose the recorded traffic that a command judges.
 type replayFlags struct {

@@ -130,7 +130,7 @@ func (c *cluster) checkNeighbours(ctx context.Context) {
 	if len(c.Engines) > 0 {
 		c.warn("other-engine",
 			"each NetworkPolicy that you apply is enforced at once, also while Weir audits, by "+strings.Join(c.Engines, " and "),
-			"check a policy before you apply it: weir policy diff --live FOLDER")
+			"check a policy before you apply it: weir policy diff --live DIR")
 	}
 	c.checkCalicoPolicies(ctx)
 	if names := c.nodesWithKernel(lacksTCX); names != "" && slices.Contains(c.Engines, aws) {
