@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/internal/testterm"
@@ -65,6 +66,7 @@ func playTranscript(t *testing.T, shared, recorded string) string {
 		var code int
 		if args, ok := strings.CutPrefix(line, "$ weir "); ok {
 			out, code = onScreen(t, args)
+			assert.Empty(t, testterm.HardToRead(out), "even -update cannot record these lines of weir %s", args)
 		} else if args, ok := strings.CutPrefix(line, "piped $ weir "); ok {
 			out, code = pipeInto(t, os.DevNull, args)
 		} else {
