@@ -5,6 +5,8 @@
 // It then asks the other end's agent about each connection by its addresses, as a packet would arrive there. That agent may be in
 // another cluster of the mesh. The answers are joined as fields, and the text is printed last.
 //
+// Wording prints any explanation for people, also that of one agent or of "weir policy explain".
+//
 // # Neighbours
 //
 // "weir why" calls it with clients from cli/internal/kubeclient. pkg/why answers on the nodes.

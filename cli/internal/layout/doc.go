@@ -2,4 +2,5 @@
 // last at most one hint. Callers fill in fields, so no code has to take a finished sentence apart.
 //
 // Lines are wrapped only for a terminal, because scripts search for whole lines. A width of 0 stands for a pipe or a file.
+// Table fits rows of text to that width, and Grid fits a truth table, whose cells are shorter than the names of its columns.
 package layout
