@@ -103,6 +103,7 @@ func (s *enforced) answerOnScreen(t *testing.T, command string) string {
 	for line := range strings.Lines(screen) {
 		assert.LessOrEqual(t, len(strings.TrimSuffix(line, "\n")), 100, "%s prints a long line: %s", command, line)
 	}
+	assert.Empty(t, testterm.HardToRead(screen), command)
 	for _, part := range varying {
 		screen = regexp.MustCompile(part[0]).ReplaceAllString(screen, part[1])
 	}
