@@ -17,6 +17,6 @@ func TestLongLinesAndMarkdownAreHardToRead(t *testing.T) {
 
 func TestASingleWordAndAProductMayBeLong(t *testing.T) {
 	require.Empty(t, HardToRead("  "+strings.Repeat("x", 200)))
-	require.Empty(t, HardToRead("apiVersion: v1\nmetadata:\n  note: "+longLine))
+	require.Empty(t, HardToRead("# "+longLine+"\napiVersion: v1\nmetadata:\n  note: "+longLine))
 	require.Empty(t, HardToRead("{\n  \"text\": \""+longLine+"\"\n}"))
 }
