@@ -77,7 +77,9 @@ func (s *enforced) wholeAnswers(t *testing.T) {
 // It returns the last answer.
 func (s *enforced) awaitAnswer(t *testing.T, command, want string) string {
 	// A longer time can move a word to the next line, so the spaces do not count.
-	words := func(entry string) string { return strings.Join(strings.Fields(strings.ReplaceAll(entry, "\n  >", "\n")), " ") }
+	words := func(entry string) string {
+		return strings.Join(strings.Fields(strings.ReplaceAll(entry, "\n  >", "\n")), " ")
+	}
 
 	answer := s.answerOnScreen(t, command)
 	for end := time.Now().Add(30 * time.Second); !*updateAnswers && words(answer) != words(want); answer = s.answerOnScreen(t, command) {
