@@ -9,8 +9,8 @@ import (
 // rawMarkdown matches the headings of a comment, the rule below the head of a table, bold text, and code spans.
 var rawMarkdown = regexp.MustCompile("^ *(##+ |\\| ---)|\\*\\*\\w|`\\S.*`")
 
-// product matches the YAML of objects with the comments above it, or JSON, up to the first line that cannot be a part of it.
-var product = regexp.MustCompile(`(?m)^(# .*\n|---\n)*(apiVersion: .*|[\[{])\n((#? |---$|(kind|metadata|specs?):).*\n?)*`)
+// product matches the YAML of objects with its comments, or JSON, up to the first line that cannot be a part of it.
+var product = regexp.MustCompile(`(?m)^(# .*\n|---\n)*(apiVersion: .*|[\[{])\n((\n# |#? |---$|(kind|metadata|specs?):).*\n?)*`)
 
 // HardToRead returns the lines of a screen that have more than 100 columns, or raw Markdown.
 // It accepts a single long word, and the YAML or JSON that a command makes.
