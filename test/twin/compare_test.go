@@ -103,7 +103,8 @@ func onlyWorks(seen observations, at subject) bool {
 
 // withChance adds the result that plain Linux has with other timing. kube-proxy leaves UDP flows with a removed last
 // backend, and refuses them only once netfilter has forgotten them. A node's large IPv6 datagrams are lost
-// whenever kube-proxy draws the backend behind the narrow path.
+// whenever kube-proxy draws a backend behind a narrow path: the node learns the MTU for the Service's address, but
+// fragments by its route to the backend.
 func withChance(s *scenario, m mode, at subject, linux []string) []string {
 	way := s.ways[at.way]
 	byKubeProxy := m.hasKubeProxy() && way.balanced() && (m.audits() || way != clusterIP || !s.client.isPod())
@@ -112,7 +113,7 @@ func withChance(s *scenario, m mode, at subject, linux []string) []string {
 	if byKubeProxy && s.event == allGo && s.transport != tcp && (slices.Contains(linux, either[0]) || slices.Contains(linux, either[1])) {
 		return slices.Concat(linux, either)
 	}
-	if byKubeProxy && s.client.isNode() && s.family == 1 && s.transport != tcp && s.size > safeDatagram && slices.Contains(s.backends, narrow) {
+	if byKubeProxy && s.client.isNode() && s.family == 1 && s.transport != tcp && s.size > safeDatagram && s.hasNarrowBackend() {
 		return slices.Concat(linux, []string{hangs})
 	}
 	if byKubeProxy && s.mayStallAtOwnPort(way) {
@@ -121,12 +122,16 @@ func withChance(s *scenario, m mode, at subject, linux []string) []string {
 	return linux
 }
 
-// mayStallAtOwnPort reports whether a node sends full segments by its own node port, with the VPN pod among the backends.
-// On plain Linux, the first connection that draws that pod hangs, and keeps its port if that is bound. Later ones work.
+// mayStallAtOwnPort reports whether a node sends full segments by its own node port, with a backend behind a narrow path.
+// On plain Linux, the first connection that draws that backend hangs, and keeps its port if that is bound. Later ones work.
 // The replays cannot show this for each flow, because they run in one round and share the MTU that the first has learned.
 func (s *scenario) mayStallAtOwnPort(by way) bool {
 	isOwnPort := s.client == nodes[0] && by == nodePort1 || s.client == nodes[1] && by == nodePort2
-	return isOwnPort && s.transport == tcp && s.size > safeDatagram && slices.Contains(s.backends, vpn)
+	return isOwnPort && s.transport == tcp && s.size > safeDatagram && s.hasNarrowBackend()
+}
+
+func (s *scenario) hasNarrowBackend() bool {
+	return slices.Contains(s.backends, narrow) || slices.Contains(s.backends, vpn)
 }
 
 func (d difference) replacesNodeAddress(by ...string) bool {
