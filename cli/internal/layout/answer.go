@@ -11,7 +11,6 @@ type Answer struct {
 	Result   string
 	Evidence []Fact
 	Hint     string // what to do next, without the word "hint"
-	Command  string // follows the hint on a line of its own, so that it can be copied
 }
 
 // Fact is one line of evidence. Its items stand below it, in aligned columns.
@@ -39,10 +38,7 @@ func (a Answer) Text(width int) string {
 	if a.Hint != "" {
 		text.WriteString("hint: " + a.Hint + "\n")
 	}
-	if a.Command == "" {
-		return Wrap(text.String(), width)
-	}
-	return Wrap(text.String(), width) + WrapCommand("  "+a.Command, width) + "\n"
+	return Wrap(text.String(), width)
 }
 
 // columns aligns the cells of the rows.

@@ -14,8 +14,7 @@ func TestTheResultComesFirstAndTheHintLast(t *testing.T) {
 			{Text: "the rules:", Items: [][]string{{"shop/web", "a.yaml:2"}, {"shop/worker", "b.yaml:7"}}},
 			{Items: [][]string{{"192.0.2.80", ""}}},
 		},
-		Hint:    "restart the client",
-		Command: "kubectl -n shop rollout restart deployment/web",
+		Hint: "restart the client",
 	}
 
 	require.Equal(t, `warning: 2 rules use an IP address,
@@ -25,13 +24,11 @@ func TestTheResultComesFirstAndTheHintLast(t *testing.T) {
     shop/worker  b.yaml:7
   192.0.2.80
 hint: restart the client
-  kubectl -n shop rollout restart \
-    deployment/web
 `, answer.Text(40))
 }
 
 func TestAPipeGetsWholeLines(t *testing.T) {
-	require.Equal(t, "one two three\n  four five\n", Answer{Result: "one two three", Command: "four five"}.Text(0))
+	require.Equal(t, "one two three\n  four five\n", Answer{Result: "one two three", Evidence: []Fact{{Text: "four five"}}}.Text(0))
 }
 
 func TestAParagraphKeepsItsIndentAndALongWord(t *testing.T) {
