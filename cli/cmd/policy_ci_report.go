@@ -218,11 +218,20 @@ func (a *app) printCI(r ciReport) error {
 		return a.print(paragraphs(r.headline(), paragraphs(details...), layout.Table(steps[0], steps[1:], 0)+"result: "+r.Result))
 	}
 
-	answer := layout.Answer{Result: "result: " + r.Result, Evidence: []layout.Fact{{Items: steps}}}
-	if slices.ContainsFunc(r.Steps, func(s ci.Step) bool { return s.Name == "diff" && s.Result == ci.Failed }) {
-		answer.Hint = "the setting fail-on-diff stops such a change; have it reviewed, or narrow it"
-	}
+	answer := layout.Answer{Result: "result: " + r.Result, Evidence: []layout.Fact{{Items: steps}}, Hint: r.hint()}
 	return a.print(paragraphs(answer.Text(0), paragraphs(details...)))
+}
+
+// hint says what to do about a difference that has failed.
+func (r ciReport) hint() string {
+	at := slices.IndexFunc(r.Steps, func(s ci.Step) bool { return s.Name == "diff" && s.Result == ci.Failed })
+	switch {
+	case at < 0:
+		return ""
+	case slices.ContainsFunc(r.Steps[at].Remarks, func(remark ci.Remark) bool { return remark.Rule == ci.NotJudgedRule }):
+		return "Weir cannot compute the effect of a change that is not judged; review it yourself, or accept such changes with --exclude FILE"
+	}
+	return "the setting fail-on-diff stops such a change; narrow it, or have it reviewed and merge it despite this result"
 }
 
 // headline sums up the steps that did not pass, or else the difference.
