@@ -229,7 +229,7 @@ func (r ciReport) hint() string {
 	case at < 0:
 		return ""
 	case slices.ContainsFunc(r.Steps[at].Remarks, func(remark ci.Remark) bool { return remark.Rule == ci.NotJudgedRule }):
-		return "Weir cannot compute the effect of a change that is not judged; review it yourself, or accept such changes with --exclude FILE"
+		return "Weir cannot compute the effect of a change that is not judged; review it yourself before you merge it"
 	}
 	return "the setting fail-on-diff stops such a change; narrow it, or have it reviewed and merge it despite this result"
 }

@@ -148,6 +148,10 @@ func (a *app) printUnused(unused []replay.Unused, gone []string, policies, conne
 	if gone != nil {
 		lines = append(lines, "gone: "+strings.Join(gone, " ")+"; --remove takes their rules out of the files")
 	}
-	total := fmt.Sprintf("%d unused in %s, by %s", len(unused), spell.Count(policies, "policy"), spell.Count(connections, "recorded connection"))
+	format := "%d unused in %s, by %s"
+	if a.stdout().isTerminal() {
+		format = "unused rules, peers or ports: %d in %s; judged by %s"
+	}
+	total := fmt.Sprintf(format, len(unused), spell.Count(policies, "policy"), spell.Count(connections, "recorded connection"))
 	return a.stdout().printTotal(lines, total)
 }

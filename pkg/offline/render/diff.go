@@ -95,7 +95,7 @@ func (s style) sections(d simulate.Difference) []section {
 			continue
 		}
 		incomplete = append(incomplete, item{text: s.quote(u.Policy) + " changes for pods that are not in the input: " + effect(u.MayOpen),
-			hint: "to see the verdicts, add such pods with --context", causes: []string{u.Policy}})
+			hint: "to see the verdicts, add such pods with --context NAME=DIR, where DIR has their manifests", causes: []string{u.Policy}})
 	}
 	for _, r := range d.Routes {
 		it := item{text: fmt.Sprintf("backends of %s: %s removed, %s added", s.quote(r.Name), s.list(without(r.Old, r.New), 0), s.list(without(r.New, r.Old), 0))}
