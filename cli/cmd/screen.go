@@ -35,8 +35,8 @@ func (a *app) printResult(result, evidence string) error {
 func paragraphs(texts ...string) string {
 	var all []string
 	for _, text := range texts {
-		if text = strings.Trim(text, "\n"); text != "" {
-			all = append(all, text+"\n")
+		if trimmed := strings.Trim(text, "\n"); trimmed != "" {
+			all = append(all, trimmed+"\n")
 		}
 	}
 	return strings.Join(all, "\n")
