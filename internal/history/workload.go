@@ -22,7 +22,9 @@ func WorkloadOf(e *End, pod string) Workload {
 	if podname.Peer(pod) != "" { // its controller is not known
 		return Workload{namespace, "Pod", path.Base(podname.Group(pod, e.Labels))}
 	}
-	return NewWorkload(namespace, e.Workload, path.Base(pod))
+
+	_, name := path.Split(pod) // empty if only the pod's labels are known
+	return NewWorkload(namespace, e.Workload, name)
 }
 
 // NewWorkload takes the owner of a pod as Kind/name; empty: it has none.
