@@ -124,7 +124,8 @@ cross: # compile weir for macOS and Windows into bin/SYSTEM-PROCESSOR/; CROSS ch
 
 demo: build-debs bpffs node-binaries ## build, and check the policies of examples/shop with real packets (root)
 	@$(BIN)/weir lab demo examples/shop --brief
-	@echo "every denial with its rule: bin/weir lab demo examples/shop; add --ui to see the packets in a browser"
+	@echo "every denial with its rule: bin/weir lab demo examples/shop"
+	@echo "add --ui to see the packets in a browser"
 
 lab: node-binaries ## leave examples/shop running, until "bin/weir lab down" (root)
 	@$(BIN)/weir lab up examples/shop
