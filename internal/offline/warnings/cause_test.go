@@ -16,9 +16,9 @@ func TestABriefWarningNamesTheUsersWorkloadsFirstAndCountsTheRest(t *testing.T) 
 	require.Len(t, causes, 1)
 
 	for width, want := range map[int]string{
-		100: "started before the record: shop/api, shop/web, kube-system/coredns",
-		60:  "started before the record: shop/api, shop/web and 1 more",
-		10:  "started before the record: shop/api and 2 more",
+		110: "workloads started before the record: shop/api, shop/web, kube-system/coredns",
+		70:  "workloads started before the record: shop/api, shop/web and 1 more",
+		20:  "workloads started before the record: shop/api and 2 more",
 	} {
 		assert.Equal(t, want, causes[0].Brief(width))
 	}
