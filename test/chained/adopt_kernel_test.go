@@ -140,6 +140,8 @@ func TestAdoptedConnectionsGoOnUnlessEnforcementDeniesThem(t *testing.T) {
 	require.Empty(t, report)
 	require.Zero(t, code)
 	allClear, _ := n.runWeir("check", "enforcement", "-n", "other")
+	require.Contains(t, allClear, "\nwarning: other namespaces would cut calls: shop (other/stranger -> shop/server 8080/TCP)")
+	allClear, _ = n.runWeir("check", "enforcement", "-n", "other", "-o", "wide")
 	require.Contains(t, allClear, ", by the policies of namespace other\nwarning: the policies of namespace shop would cut other/stranger -> shop/server 8080/TCP")
 	out, code := n.runWeir("check", "enforcement", "-n", "shpo")
 	require.Equal(t, 2, code, out)
