@@ -45,13 +45,16 @@ func (a *app) printJSON(v any) error {
 	return enc.Encode(v)
 }
 
+// rows prints a table to the standard output.
+func (a *app) rows(head string, lines [][]string) error { return a.stdout().rows(head, lines) }
+
 // rows prints lines of cells under a head line, in aligned columns. On a terminal they fit its width.
-func (a *app) rows(head string, lines [][]string) error {
-	if a.width > 0 {
-		_, err := fmt.Fprint(a.out, layout.Table(strings.Fields(head), lines, a.width))
+func (s stream) rows(head string, lines [][]string) error {
+	if s.isTerminal() {
+		_, err := fmt.Fprint(s, layout.Table(strings.Fields(head), lines, s.width))
 		return err
 	}
-	w := tabwriter.NewWriter(a.out, 0, 0, 2, ' ', 0)
+	w := tabwriter.NewWriter(s, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, strings.Join(strings.Fields(head), "\t"))
 	for _, line := range lines {
 		fmt.Fprintln(w, strings.Join(line, "\t"))

@@ -234,7 +234,7 @@ func (r deniedResult) printResult(out stream) error {
 			cmp.Or(printable(c.Place), c.Last.Local().Format(time.DateTime)),
 		})
 	}
-	if err := (&app{out: out.Writer, width: out.width}).rows("FROM TO PORT REQUEST RULES "+strings.ToUpper(evidence), rows); err != nil {
+	if err := out.rows("FROM TO PORT REQUEST RULES "+strings.ToUpper(evidence), rows); err != nil {
 		return err
 	}
 
