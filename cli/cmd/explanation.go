@@ -34,7 +34,7 @@ func requestFlags(r *client.Request, c *cobra.Command) *cobra.Command {
 
 // showExplanations prints explanations, of an agent or of a folder, and turns a
 // denial, also of a single part, into the answer no.
-func (a *app) showExplanations(c *cobra.Command, es ...gen.Explanation) error {
+func (a *app) showExplanations(c *cobra.Command, offline bool, es ...gen.Explanation) error {
 	var err error
 	switch {
 	case a.format == "json" && len(es) == 1:
@@ -60,7 +60,7 @@ func (a *app) showExplanations(c *cobra.Command, es ...gen.Explanation) error {
 		}
 		err = a.rows("DIRECTION ROLE SAYS RULE PLACE WHY", lines)
 	default:
-		err = a.print(a.explanationText(c.Name() == "explain", es...))
+		err = a.print(a.explanationText(offline, es...))
 	}
 	for _, e := range es {
 		if err == nil && e.Verdict != gen.VerdictAllow {

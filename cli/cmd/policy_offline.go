@@ -126,7 +126,7 @@ func (a *app) policyExplain() *cobra.Command {
 			if slices.ContainsFunc(result.Answers, func(a target.Answer) bool { return a.Judged() && cluster.Uncertain(a.Explanation) }) {
 				defer printWarning(c, "uncertain: the verdict rests on labels or port names that a made-up pod lacks; add the real pod with --context")
 			}
-			return a.showExplanations(c, explanations(result)...)
+			return a.showExplanations(c, true, explanations(result)...)
 		}})
 	c.Flags().VarP(&folders, "folder", "f", "directory or file to read, or - for the standard input; may be repeated")
 	c.Flags().StringVar(&family, "family", "", "IPv4 or IPv6 (default: both, printed once if they agree)")

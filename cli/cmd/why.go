@@ -65,7 +65,7 @@ func (a *app) runWhy(c *cobra.Command, args []string, o *whyOptions) error {
 	if err != nil {
 		return err
 	}
-	switch err := a.showExplanations(c, e); {
+	switch err := a.showExplanations(c, false, e); {
 	case e.Verdict != whytext.Unknown || !errors.Is(err, errNo):
 		return err
 	case doubtOf(e) != "":
