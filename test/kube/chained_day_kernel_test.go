@@ -72,6 +72,7 @@ func TestChainedDay(t *testing.T) {
 
 func (d trial) startLoad() {
 	d.rate = 500
+	d.precedesWeir = true
 	d.serveOutside()
 	d.deploy("servers")
 	d.deploy("idle")

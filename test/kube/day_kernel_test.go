@@ -58,6 +58,7 @@ func script(text string) func(*day) { return func(d *day) { d.must(text) } }
 type day struct {
 	*cluster
 	chart, debian   string // folders: Weir's chart, and the packages of PostgreSQL and nginx
+	precedesWeir    bool   // the workloads start before Weir is installed
 	tableSize, rate int
 	excuses         []excuse
 	moved           []error // pods that came back with another address
@@ -68,13 +69,7 @@ func runDay(t *testing.T, kubeProxy bool) {
 	require.True(t, known, "FORM must be short or empty")
 	d := startDay(t, kubeProxy, form.values)
 	d.rate = max(500, int(2.2*float64(d.tableSize)/form.length.Seconds())) // a large machine has large tables
-	d.deploy("servers")
-	d.deploy("idle")
-	d.awaitIdleClients("idle")
-	d.serveOutside()
-	d.must("kubectl wait --for=condition=Enforced --timeout=2m ciliumnetworkpolicy/proxied") // nginx looks its server up only once
-	d.deploy("gateway")
-	d.deploy("clients")
+	d.startWorkloads()
 
 	round, finalChecks := disturbances, checks
 	if strings.Contains(os.Getenv("VALUES"), "encryption=wireguard") {
@@ -92,17 +87,20 @@ func runDay(t *testing.T, kubeProxy bool) {
 	t.Logf("%d short connections in %s; the table has %d entries", d.shortConnections(), time.Since(begin).Round(time.Second), d.tableSize)
 }
 
-// startNodesOfDay packs the images and starts the nodes.
 func startNodesOfDay(t *testing.T, kubeProxy bool, network string) *day {
+	return startNodesWithRelease(t, kubeProxy, network, os.Getenv("RELEASE"))
+}
+
+// startNodesWithRelease packs the images and starts the nodes. The day has the chart of the release; empty: that of the tree.
+func startNodesWithRelease(t *testing.T, kubeProxy bool, network, release string) *day {
 	d, images := &day{chart: "install/chart"}, t.TempDir()
 	nginx, err := filepath.EvalSymlinks(apiserver.Program("nginx"))
 	require.NoError(t, err, "run make day")
 	d.debian = strings.TrimSuffix(nginx, "/usr/sbin/nginx")
 	runScript(t, tree, `LD_LIBRARY_PATH=$1/libraries install/image.sh localhost/day:1 "$0/day.tar" "$1"/bin/* "${@:2}"`,
 		images, d.debian, apiserver.Program("coredns"), apiserver.Program("traffic"), apiserver.Program("app"), "nft")
-	if release := os.Getenv("RELEASE"); release == "" {
-		runScript(t, tree, `ln -sr build/weir-image.tar "$0"`, images)
-	} else {
+	runScript(t, tree, `ln -sr build/weir-image.tar "$0"`, images)
+	if release != "" {
 		d.chart = packRelease(t, release, images)
 	}
 
@@ -137,6 +135,17 @@ func startDay(t *testing.T, kubeProxy bool, values string) *day {
 	return d
 }
 
+// startWorkloads starts servers and clients on a cluster that has Weir.
+func (d *day) startWorkloads() {
+	d.deploy("servers")
+	d.deploy("idle")
+	d.awaitIdleClients("idle")
+	d.serveOutside()
+	d.must("kubectl wait --for=condition=Enforced --timeout=2m ciliumnetworkpolicy/proxied") // nginx looks its server up only once
+	d.deploy("gateway")
+	d.deploy("clients")
+}
+
 // serveOutside answers HTTP and TLS on the router, which has the addresses of example.test.
 func (d *day) serveOutside() {
 	for port, start := range map[string]func(*httptest.Server){"80": (*httptest.Server).Start, "443": (*httptest.Server).StartTLS} {
@@ -154,7 +163,7 @@ func (d *day) serveOutside() {
 
 // deploy starts the workloads of a stage.
 func (d *day) deploy(stage string) {
-	d.Apply(d.must(fmt.Sprintf("helm template test/kube/testdata/day --set stage=%s,rate=%d,debian=%q,chained=%t", stage, d.rate, d.debian, d.network != "")))
+	d.Apply(d.must(fmt.Sprintf("helm template test/kube/testdata/day --set stage=%s,rate=%d,debian=%q,chained=%t", stage, d.rate, d.debian, d.precedesWeir)))
 	d.settle()
 }
 

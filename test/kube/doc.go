@@ -4,11 +4,12 @@
 //
 // Each of two tests starts a cluster of one node, installs Weir by the commands of docs/kubernetes.md, runs Kubernetes'
 // own NetworkPolicy specs, and uninstalls Weir. One cluster has kube-proxy and a former network plugin; the other has neither.
-// A third test has two nodes without kube-proxy, and rolls a Deployment behind a node port. A fourth runs Kubernetes' own specs of Services on three such nodes. They run side by side.
+// A third test has two nodes without kube-proxy, and rolls a Deployment behind a node port. A fourth runs Kubernetes' own specs of Services on three such nodes.
+// A fifth upgrades the last release to the tree and rolls it back, under the load of the day. They run side by side.
 // These variables of make or of the environment change a run:
 //
 //	FOCUS     regular expression for the names of the specs, or "three" or "dozen"; default: all 48 that need no SCTP
-//	CLUSTER   BesideKubeProxy, WithoutKubeProxy, TwoKubelets or ServiceSpecs; default: all
+//	CLUSTER   BesideKubeProxy, WithoutKubeProxy, TwoKubelets, ServiceSpecs or Rollback; default: all
 //	PROCS     number of specs that run at the same time in each cluster; default 4
 //	ROUTING   of several nodes: vxlan (default) or native
 //	FAMILIES  of the cluster without kube-proxy: ipv4,ipv6 (default), ipv6,ipv4, ipv4 or ipv6
@@ -49,6 +50,7 @@
 //	SpecsOnFlannel    the NetworkPolicy specs, with the drop-in
 //	SpecsOnRouted     the same on routed veths with source rules, with the merged copy; only here has kube-proxy the mode nftables
 //	Failures          undoes failed installs and upgrades, with the folders of k3s
+//	Rollback          upgrades the last release to the tree and rolls it back, while it enforces on flannel
 //	FirstWay          follows the README from traffic to enforced policies, one for each workload
 //	BesideKubeRouter  the README and four repairs, while kube-router enforces NetworkPolicies too; secondengine/ has the steps
 //	Month             the README's policies for namespaces beside kube-router, through a month's changes, a tightening and the
