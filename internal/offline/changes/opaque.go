@@ -146,6 +146,7 @@ func (c *comparison) checkRemotePods(key string, input repo.OpaqueInput) {
 	effect := ""
 	switch {
 	case !remains:
+		effect = c.lostName(old)
 	case moves && (c.selection.selectsNamespace(old.Namespace) || c.selection.selectsNamespace(now.Namespace)):
 		effect = fmt.Sprintf("moves from the namespace %q to %q, which policies tell apart", old.Namespace, now.Namespace)
 	case !existed && c.selection.admitsNamespace(now.Namespace):
@@ -161,6 +162,31 @@ func (c *comparison) checkRemotePods(key string, input repo.OpaqueInput) {
 		return
 	}
 	c.notJudged(input.File, input.Line, input.Name+" is remote, and "+effect)
+}
+
+// lostName describes a removed release if policies still select its name, and a new one in its namespace lacks that name.
+// It may have been renamed, so that its pods remain and lose their policies.
+func (c *comparison) lostName(old repo.OpaqueInput) string {
+	if old.Release == "" || !c.selectionNow.podValues[old.Release] {
+		return ""
+	}
+
+	replaced := false
+	for key, other := range c.now.Opaque {
+		if other.Release == "" || other.Namespace != old.Namespace {
+			continue
+		}
+		if other.Release == old.Release {
+			return ""
+		}
+		_, existed := c.old.Opaque[key]
+		replaced = replaced || !existed
+	}
+
+	if !replaced {
+		return ""
+	}
+	return "gives way to a release without the name " + old.Release + ", which policies select as a label"
 }
 
 // formerVersionOf also finds a remote source that the change has moved to another namespace or file.

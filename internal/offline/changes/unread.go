@@ -26,7 +26,8 @@ type comparison struct {
 	policyValues func() map[string][]string
 	policySpecs  func() string // see specsOfPolicies; of both sides
 	chartGraph   func() chartGraph
-	selection    *selection
+	selection    *selection // of both sides
+	selectionNow *selection
 	shown        map[string]bool // the files whose rules Report has
 	Report
 }
@@ -56,6 +57,7 @@ func Unread(ctx context.Context, old, now Side, whole bool) (Report, error) {
 	c.policySpecs = sync.OnceValue(func() string { return c.old.specsOfPolicies() + c.now.specsOfPolicies() })
 	c.chartGraph = sync.OnceValue(func() chartGraph { return newChartGraph(c.old, c.now) })
 	c.selection = newSelection(slices.Concat(old.Readings, now.Readings))
+	c.selectionNow = newSelection(now.Readings)
 	maps.Copy(c.selected, c.old.Selected)
 	maps.Copy(c.selected, c.now.Selected)
 

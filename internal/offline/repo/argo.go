@@ -158,7 +158,10 @@ func (c *cluster) renderSource(o *object, s argoSource, namespace string) ([]*ob
 	switch {
 	case s.Chart != "":
 		values, _ := s.withInlineValues(o, c.referencedValues(o, s)) // Argo CD deploys nothing if they are wrong
-		c.noteRemote(o, s.Chart, "chart "+s.Chart, s.revision(), s.Helm.ValueFiles, values)
+
+		// Charts make labels of the name of their release.
+		release := map[string]any{"releaseName": cmp.Or(s.Helm.ReleaseName, o.Name())}
+		c.noteRemote(o, s.Chart, "chart "+s.Chart, s.revision(), s.Helm.ValueFiles, values, release)
 		c.noteArgoRelease(o, s)
 		return nil, nil
 	case s.Ref != "" && s.Path == "": // it only holds values

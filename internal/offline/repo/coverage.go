@@ -141,7 +141,7 @@ func (c *cluster) noteRemote(o *object, part, name string, content ...any) {
 		Content: withNullsAsText(content),
 		Why:     RemoteSource,
 
-		Release:   o.Name(),
+		Release:   cmp.Or(o.Text("spec", "releaseName"), o.Name()),
 		Namespace: targetNamespace(o),
 	}
 }
