@@ -283,6 +283,9 @@ func (w *watch) excepts(c *cluster, sp *policy.SelectorPolicy, dir types.Directi
 		}
 		inside := prefixID(c, peer.CIDR.Prefix)
 		for _, e := range peer.CIDR.Except {
+			if peer.CIDR.Prefix.Bits() == 0 && isAllowedOnPurpose(e, r, sp.Direction(dir).Rules) {
+				continue
+			}
 			if by := w.undoer(c, sp, dir, r, prefixID(c, e), inside, packets()); by != "" {
 				f := w.of(r.Ref, r.ID)
 				if !slices.Contains(f.undone, e.String()) {
@@ -291,6 +294,16 @@ func (w *watch) excepts(c *cluster, sp *policy.SelectorPolicy, dir types.Directi
 			}
 		}
 	}
+}
+
+// isAllowedOnPurpose reports whether a rule other than r allows exactly this private range.
+// Such a range is left out of 0.0.0.0/0 to say "the internet", and not to forbid it.
+func isAllowedOnPurpose(except netip.Prefix, r *policy.ResolvedRule, rules []policy.ResolvedRule) bool {
+	namesIt := func(p types.Peer) bool { return p.CIDR != nil && p.CIDR.Prefix == except }
+
+	return except.Addr().IsPrivate() && slices.ContainsFunc(rules, func(other policy.ResolvedRule) bool {
+		return other.Verdict == types.Allow && other.Ref.Key() != r.Ref.Key() && slices.ContainsFunc(other.Peers, namesIt)
+	})
 }
 
 // prefixID is the identity of addresses outside whose longest prefix is p.

@@ -106,6 +106,12 @@ func TestFindings(t *testing.T) {
 			cnp + "  endpointSelector: {}\n  egress: [{toCIDRSet: [{cidr: 10.0.0.0/8, except: [10.1.0.0/16]}]}, {toCIDR: [10.1.2.0/24]}]\n"}},
 		{"an except that another peer of the rule covers", "WL111", []string{
 			cnp + "  endpointSelector: {}\n  egress: [{toCIDRSet: [{cidr: 10.0.0.0/8, except: [10.1.0.0/16]}, {cidr: 10.1.0.0/16}]}]\n"}},
+		{"the internet, and a private range that another rule names", "", []string{
+			cnp + "  endpointSelector: {}\n  egress: [{toCIDRSet: [{cidr: 0.0.0.0/0, except: [10.1.0.0/16]}], toPorts: [{ports: [{port: '80'}]}]}, {toCIDR: [10.1.0.0/16]}]\n"}},
+		{"the internet, and a private range inside another rule's block", "WL111", []string{
+			cnp + "  endpointSelector: {}\n  egress: [{toCIDRSet: [{cidr: 0.0.0.0/0, except: [10.1.0.0/16]}], toPorts: [{ports: [{port: '80'}]}]}, {toCIDR: [10.0.0.0/8]}]\n"}},
+		{"the internet, and the metadata address in another rule", "WL111", []string{
+			cnp + "  endpointSelector: {}\n  egress: [{toCIDRSet: [{cidr: 0.0.0.0/0, except: [169.254.169.254/32]}], toPorts: [{ports: [{port: '80'}]}]}, {toCIDR: [169.254.169.254/32]}]\n"}},
 		{"an except that world covers on another port", "", []string{
 			cnp + "  endpointSelector: {}\n  egress: [{toCIDRSet: [{cidr: 10.0.0.0/8, except: [10.1.0.0/16]}], toPorts: [{ports: [{port: '80'}]}]}, {toEntities: [world], toPorts: [{ports: [{port: '81'}]}]}]\n"}},
 		{"a deny with an except, which is beside the point", "", []string{
