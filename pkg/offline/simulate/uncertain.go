@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/pkg/labels"
-	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/target"
 )
@@ -52,6 +51,10 @@ func newClauseSet(policies []*types.Policy, tied tiedPolicies) clauseSet {
 	return s
 }
 
+func (d *differ) clauseSets(tied tiedPolicies) [2]clauseSet {
+	return [2]clauseSet{newClauseSet(d.clusters[0].world.Policies, tied), newClauseSet(d.clusters[1].world.Policies, tied)}
+}
+
 // anyNear asks the clauses that may be about the same pods as c.
 func (s clauseSet) anyNear(c ownedClause, is func(ownedClause) bool) bool {
 	if namespace := c.of.Resource.Namespace; namespace != "" {
@@ -83,8 +86,7 @@ func (d *differ) uncertain() {
 		return
 	}
 
-	tied := tiedIn(d.clusters)
-	sets := [2]clauseSet{newClauseSet(d.clusters[0].world.Policies, tied), newClauseSet(d.clusters[1].world.Policies, tied)}
+	sets := d.clauseSets(tiedIn(d.clusters))
 	listed := map[string]int{} // positions in d.Uncertain, by policy
 	reported := d.reportedCauses()
 
@@ -109,10 +111,7 @@ func (d *differ) uncertain() {
 			}
 
 			opens := c.verdict != [...]types.Verdict{types.Allow, types.Deny}[i]
-			if opens && c.verdict == types.Allow && d.clusters[0].world.Mode != types.ModeAlways {
-				opens = sets[0].anyNear(c, c.mayBeRestrictedBy) // the first policy of a pod only closes
-			}
-			opens = opens && !sets[1].overrides(c)
+			opens = opens && !d.wasUnrestricted(sets[0], c) && !sets[1].overrides(c)
 			cause := reported.of(c, opens)
 
 			n, ok := listed[c.of.Resource.ID()]
@@ -124,7 +123,7 @@ func (d *differ) uncertain() {
 			u := &d.Uncertain[n]
 			u.MayOpen = u.MayOpen || opens
 			u.Rules = append(u.Rules, verb+" "+c.String())
-			u.InWords = append(u.InWords, words)
+			u.InWords = appendJoiningPorts(u.InWords, words, c.portInWords())
 			if cause == "" || !shown {
 				u.ReportedAs = ""
 			}
@@ -135,6 +134,21 @@ func (d *differ) uncertain() {
 		d.Uncertain[i].Rules = slices.Compact(d.Uncertain[i].Rules)
 		d.Uncertain[i].InWords = slices.Compact(d.Uncertain[i].InWords)
 	}
+}
+
+// appendJoiningPorts appends a line that ends with its port. If the last line differs only in its ports, it gets this one too.
+func appendJoiningPorts(lines []string, line, port string) []string {
+	last := len(lines) - 1
+	if last >= 0 && lines[last] != line && strings.HasSuffix(line, " on "+port) && strings.HasPrefix(lines[last], strings.TrimSuffix(line, port)) {
+		lines[last] += ", " + port
+		return lines
+	}
+	return append(lines, line)
+}
+
+// wasUnrestricted reports whether a clause allows traffic that nothing restricted before. The first policy of a pod only closes.
+func (d *differ) wasUnrestricted(old clauseSet, c ownedClause) bool {
+	return c.verdict == types.Allow && d.clusters[0].world.Mode != types.ModeAlways && !old.anyNear(c, c.mayBeRestrictedBy)
 }
 
 // causes holds the rules and policies that the certain changes name, and whether one of those changes opens.
@@ -294,9 +308,7 @@ func (c ownedClause) impliedBy(o ownedClause) bool {
 	mine, theirs := rangeOf(c.port, nil), rangeOf(o.port, nil)
 	withinRange := o.port.Name == "" && theirs.first <= mine.first && mine.end <= theirs.end
 	ports := c.port == o.port || o.port == types.Port{} || withinRange
-	peers := c.peer == o.peer || policy.IsWildcard(o.who) ||
-		(c.who.Labels != nil && o.who.Labels != nil && isNarrower(*c.who.Labels, *o.who.Labels))
-	return ports && peers && isNarrower(c.of.Subject, o.of.Subject)
+	return ports && (c.peer == o.peer || isWithin(c.who, o.who)) && isNarrower(c.of.Subject, o.of.Subject)
 }
 
 // mayBeRestrictedBy reports whether another clause may keep some traffic of the same pods from passing.
@@ -356,9 +368,6 @@ func (c ownedClause) String() string {
 	word := [...]string{types.Ingress: "from", types.Egress: "to"}[c.direction]
 	return fmt.Sprintf("%s of %s %s %s on %s", c.verdict, c.direction, word, c.peerInWords(), c.portInWords())
 }
-
-// isNarrower reports whether a has all requirements of b.
-func isNarrower(a, b labels.Selector) bool { return a.With(b.Requirements()...).Key() == a.Key() }
 
 // areDisjoint reports whether two selectors ask for different values of one label.
 func areDisjoint(a, b labels.Selector) bool {

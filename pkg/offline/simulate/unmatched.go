@@ -98,7 +98,7 @@ func (d *differ) unmatched() {
 		}
 	}
 	listed, rewritten := map[string]int{}, map[string]bool{}
-	now := sync.OnceValue(func() clauseSet { return newClauseSet(d.clusters[1].world.Policies, tied) })
+	sets := sync.OnceValue(func() [2]clauseSet { return d.clauseSets(tied) })
 	var only [2][]rulediff.Clause
 	for i, c := range slices.Backward(d.clusters) { // the new place of a policy is shown
 		closes := [...]types.Verdict{types.Allow, types.Deny}[i] // if it is removed, or added
@@ -123,7 +123,7 @@ func (d *differ) unmatched() {
 					n = len(d.Unmatched)
 					listed[p.Resource.ID()], d.Unmatched = n, append(d.Unmatched, UnmatchedChange{Policy: p.Resource.Placed()})
 				}
-				d.Unmatched[n].MayOpen = d.Unmatched[n].MayOpen || (cl.verdict != closes && !now().overrides(ownedClause{cl, p, peer}))
+				d.Unmatched[n].MayOpen = d.Unmatched[n].MayOpen || (cl.verdict != closes && d.mayOpenUnseen(sets(), i, ownedClause{cl, p, peer}))
 				if u := &d.Unmatched[n]; missing != "" {
 					u.Reason = missingClusterReason(missing)
 					u.File, u.Line = p.Resource.File, p.Resource.Line
@@ -135,6 +135,16 @@ func (d *differ) unmatched() {
 	if d.To == "" && d.Ports == nil {
 		d.Rules = rulediff.Join(only[0], only[1])
 	}
+}
+
+// mayOpenUnseen judges an added allow or a removed deny of cluster i, for which no verdict shows the effect.
+func (d *differ) mayOpenUnseen(sets [2]clauseSet, i int, c ownedClause) bool {
+	if sets[1].overrides(c) || sets[1-i].anyNear(c, c.impliedBy) {
+		return false
+	}
+
+	// Pods that are not in the input may be isolated by policies that are not in it either.
+	return !d.clusters[i].hasPod(c.of.Subject) || !d.wasUnrestricted(sets[0], c)
 }
 
 // hasPod reports whether a selector matches a pod.
