@@ -269,6 +269,9 @@ func TestARepairPassesInBothEnginesAndCutsNothing(t *testing.T) {
 					mendedForEngine++
 				}
 
+				for _, p := range after.plain() {
+					require.Equal(rt, !strings.HasPrefix(p.Resource.Name, "own-"), p.IsSupplement(), "%s\n%s", p.Resource, report)
+				}
 				for _, c := range callsAmong(slices.Concat(recordedEnds, unrecordedEnds)) {
 					require.True(rt, after.plain().allow(c) || !before.plain().allow(c), "the other engine cuts %s\n%s", c, report)
 					require.True(rt, way.isolates || after.allow(c) || !before.allow(c), "Weir cuts %s\n%s", c, report)

@@ -8,6 +8,9 @@ import (
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
+// Supplements is the annotation of a NetworkPolicy that was written only to add rules to another, whose name it has.
+const Supplements = "weir.dev/supplements"
+
 // Engine is what is known about the second engine of a cluster. The zero value says that there may be one.
 type Engine struct {
 	Name     string // empty: none was found

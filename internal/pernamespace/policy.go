@@ -99,7 +99,7 @@ func LevelsOf(policies []*types.Policy) Levels {
 		switch {
 		case IsCoarse(p):
 			levels[place] = Coarse
-		case levels[place] == Open && isSuggested(p) && isolatesByItself(p, policies):
+		case levels[place] == Open && isSuggested(p) && !p.IsSupplement() && isolatesByItself(p, policies):
 			levels[place] = Tight
 		}
 	}

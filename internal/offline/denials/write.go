@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirnet/weir/internal/offline/proposal"
 	"github.com/weirnet/weir/internal/offline/yamledit"
+	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/offline/format"
 	"github.com/weirnet/weir/pkg/policy/api"
 	"github.com/weirnet/weir/pkg/policy/k8s"
@@ -27,6 +28,7 @@ type Policy struct {
 	Object k8s.Object
 	Text   string // with comments
 	Rules  []proposal.Rule
+	Notes  []string // for the user who gets it
 }
 
 // ByPolicy groups the additions that can share a new policy.
@@ -67,6 +69,10 @@ func NewPolicy(name string, plain bool, additions ...Addition) (p Policy, err er
 	if p.Object, err = newObject(name, plain, additions...); err != nil {
 		return p, err
 	}
+	if target := additions[0].Target; target.IsNetworkPolicy {
+		p.Notes = []string{target.Note(p.Object.Resource)}
+	}
+
 	text, err := kubeyaml.Marshal(p.Object.Value)
 	if err == nil {
 		text, err = format.Format(text)
@@ -107,9 +113,16 @@ func newObject(name string, plain bool, additions ...Addition) (k8s.Object, erro
 	}
 
 	namespace, name := additions[0].PolicyNamed(name)
+	annotations := map[string]string{}
 	metadata := map[string]any{"name": name, "namespace": namespace}
 	if ignored := additions[0].ignored; len(ignored) > 0 {
-		metadata["annotations"] = map[string]string{proposal.IgnoredLabels: strings.Join(ignored, ",")}
+		annotations[proposal.IgnoredLabels] = strings.Join(ignored, ",")
+	}
+	if target := additions[0].Target; target.IsNetworkPolicy {
+		annotations[otherengine.Supplements] = target.Supplements
+	}
+	if len(annotations) > 0 {
+		metadata["annotations"] = annotations
 	}
 
 	whole := map[string]any{"metadata": metadata, "spec": spec}

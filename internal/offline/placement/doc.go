@@ -9,6 +9,7 @@
 //	none does                         the rule is a CiliumNetworkPolicy's, which isolates no further pod
 //
 // A new NetworkPolicy selects no more than one that isolates already. So it cuts nothing, also for pods that are not known.
+// But it goes on isolating when the other one is deleted. So an annotation marks it as a supplement, and Leftovers finds it then.
 //
 // # Neighbours
 //

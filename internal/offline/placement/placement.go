@@ -26,6 +26,8 @@ type Target struct {
 	IsNetworkPolicy bool
 	// Narrowing is what a new NetworkPolicy must require besides the rule's subject, to select only isolated pods.
 	Narrowing labels.Selector
+	// Supplements is the name of the NetworkPolicy that isolates those pods.
+	Supplements string
 
 	rule Rule // with the pods of this target
 }
@@ -57,10 +59,13 @@ func (r Rule) TargetUnder(isolating []*types.Policy) Target {
 		return Target{rule: r}
 	}
 
+	if onPurpose := slices.DeleteFunc(slices.Clone(isolating), (*types.Policy).IsSupplement); len(onPurpose) > 0 {
+		isolating = onPurpose
+	}
 	widest := slices.MinFunc(isolating, func(a, b *types.Policy) int {
 		return len(r.lacking(a.Subject).Requirements()) - len(r.lacking(b.Subject).Requirements())
 	})
-	return Target{IsNetworkPolicy: true, Narrowing: r.lacking(widest.Subject), rule: r}
+	return Target{IsNetworkPolicy: true, Narrowing: r.lacking(widest.Subject), Supplements: widest.Resource.Name, rule: r}
 }
 
 // Isolating returns the NetworkPolicies that isolate a pod of the rule in its direction.
@@ -90,11 +95,12 @@ func (r Rule) lacking(wanted labels.Selector) labels.Selector {
 }
 
 // Key is equal for the targets of one subject that can share a new policy.
+// A supplement has one direction, so that it can be deleted as a whole when that is no longer isolated.
 func (t Target) Key() string {
 	if !t.IsNetworkPolicy {
 		return ""
 	}
-	return "NetworkPolicy " + t.Narrowing.Key()
+	return t.rule.Direction.String() + " " + t.Narrowing.Key()
 }
 
 // Selector returns that of a new policy, given that of the rule's pods.

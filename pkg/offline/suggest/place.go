@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/blocked"
@@ -188,6 +189,8 @@ func (m *maker) policyFor(s subject, target placement.Target) any {
 	policy := m.policyOfRules(s, target.IsNetworkPolicy)
 	if plain, isPlain := policy.(*networkingv1.NetworkPolicy); isPlain {
 		plain.Spec.PodSelector = target.Selector(plain.Spec.PodSelector)
+		metav1.SetMetaDataAnnotation(&plain.ObjectMeta, otherengine.Supplements, target.Supplements)
+		m.note("%s", target.Note(types.Resource{Kind: k8s.KindNetworkPolicy, Namespace: s.namespace, Name: s.name}))
 	}
 	return policy
 }

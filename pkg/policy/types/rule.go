@@ -411,7 +411,12 @@ type Policy struct {
 	Gateway *egress.Policy `json:",omitempty"`
 	// Expires marks the policy of "weir policy learn", which agents apply only until then.
 	Expires time.Time `json:",omitzero"`
+	// Supplements names the NetworkPolicy to which this one was only meant to add rules. No verdict depends on it.
+	Supplements string `json:",omitempty"`
 }
+
+// IsSupplement reports whether the policy isolates its pods only because a NetworkPolicy cannot allow without that.
+func (p *Policy) IsSupplement() bool { return p.Supplements != "" }
 
 // Isolates reports whether the policy turns on default deny in a direction.
 func (p *Policy) Isolates(dir Direction) bool {
