@@ -11,6 +11,7 @@ import (
 	"github.com/weirnet/weir/internal/allowall"
 	"github.com/weirnet/weir/internal/offline/census"
 	"github.com/weirnet/weir/internal/offline/inventory"
+	"github.com/weirnet/weir/internal/offline/placement"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/offline/replay"
@@ -89,6 +90,9 @@ func (a *app) runUnused(c *cobra.Command, o *offline, recorded replayFlags, remo
 		a.stderr().warn(unread...)
 		if unread == nil && !isPartial {
 			pods = takeCensus(f, cluster, in.Record)
+			for _, leftover := range placement.Leftovers(withoutInferred(f.Sketch)) {
+				a.stderr().warn(leftover.Warning())
+			}
 		}
 	}
 

@@ -21,9 +21,12 @@ import (
 
 // takeCensus counts the pods of a folder that was read with its cluster, except those that were made from selectors.
 func takeCensus(f *folder.Folder, cluster *inventory.Inventory, record *history.Record) *census.Census {
-	sketch := f.Sketch
+	return census.New(withoutInferred(f.Sketch), cluster, traffic.Pods(record.Rows()))
+}
+
+func withoutInferred(sketch simulate.Sketch) simulate.Sketch {
 	sketch.Pods = slices.DeleteFunc(slices.Clone(sketch.Pods), func(p simulate.SketchedPod) bool { return strings.HasSuffix(p.Name, folder.Inferred) })
-	return census.New(sketch, cluster, traffic.Pods(record.Rows()))
+	return sketch
 }
 
 // optionsWithoutGuess returns options that put the objects without a namespace into census.UnknownNamespace, unless -n or

@@ -194,6 +194,7 @@ func (q Check) Run() (Result, error) {
 	r.ByKind = slices.Concat(
 		list,
 		risks,
+		q.leftovers(),
 		q.widenedPolicies(),
 		q.UnnamedAddresses(passing),
 		warnings.Of(warnings.UnseenLabels, unseenLabels...),

@@ -14,6 +14,7 @@ const (
 	Unselectable
 	NotAllowed
 	Blocked
+	Leftover
 	CutElsewhere
 	OnlyInCluster
 	MissingNamespace
