@@ -120,11 +120,15 @@ func (a *app) runDenied(c *cobra.Command, args []string, fromAgents bool, q *his
 	result := deniedResult{plan: plan, configured: f.configured}
 	if folder == nil {
 		result.policies, err = plan.Policies()
-	} else if err = folder.Add(plan.Additions, request.Policies); err == nil {
+	} else if err = folder.Repair(plan, request.Policies); err == nil {
 		result.changes, err = folder.Save(traffic.Pods(request.Record.Rows()))
+		result.plan.Notes = append(result.plan.Notes, folder.Notes...)
 	}
 	if err != nil {
 		return a.withRefusedChanges(err)
+	}
+	for _, p := range result.policies {
+		result.plan.Notes = append(result.plan.Notes, p.Notes...)
 	}
 
 	if len(request.Record.Nodes) > 0 {
@@ -192,9 +196,18 @@ func (r deniedResult) asJSON() map[string]any {
 		"allowed":  append([]denials.Allowed{}, r.plan.Allowed...),
 		"policies": policies,
 		"files":    append([]amend.Change{}, r.changes...),
+		"commands": append([]string{}, r.commands()...),
 		"notes":    append([]string{}, r.plan.Notes...),
 		"warnings": append([]string{}, r.plan.Warnings...),
 	}
+}
+
+// commands returns those that delete the leftovers.
+func (r deniedResult) commands() (all []string) {
+	for _, leftover := range r.plan.Leftovers {
+		all = append(all, leftover.Command())
+	}
+	return all
 }
 
 // describe prints the result, the caveats and the next step.
@@ -204,8 +217,14 @@ func (r deniedResult) describe(out, errOut stream) error {
 	out.printCauses("note: ", r.plan.Causes(r.plan.Notes))
 
 	switch {
-	case err != nil || len(r.plan.Allowed) == 0:
+	case err != nil:
 		return err
+	case len(r.plan.Leftovers) > 0 && len(r.plan.Allowed) > 0:
+		return out.printCommands("review and apply the rules, see that no file has the leftover, and then run:", r.commands()...)
+	case len(r.plan.Leftovers) > 0:
+		return out.printCommands("no rule is needed; see that no file has the leftover, and open its pods again with:", r.commands()...)
+	case len(r.plan.Allowed) == 0:
+		return nil
 	case r.configured:
 		return out.answer("", nil, "review and apply the rules; addresses in code and in Secrets are not seen, so the workload may need more")
 	}
@@ -213,35 +232,43 @@ func (r deniedResult) describe(out, errOut stream) error {
 		"because a denied call hides the calls behind it")
 }
 
-// printResult lists the connections that the rules allow, and the changed files.
+// printResult lists the connections that the rules allow, the leftovers, and the changed files.
 func (r deniedResult) printResult(out stream) error {
-	if len(r.plan.Allowed) == 0 {
+	var lines []string
+	for _, leftover := range r.plan.Leftovers {
+		lines = append(lines, leftover.Problem())
+	}
+	for _, c := range r.changes {
+		lines = append(lines, describeChange(c))
+	}
+
+	switch {
+	case len(r.plan.Allowed)+len(lines) == 0:
 		return out.print(r.whyNothing())
+	case len(r.plan.Allowed) == 0:
+		return out.print(lines...)
 	}
 
 	evidence := "denied"
 	if r.configured {
 		evidence = "configured"
 	}
-	if out.isTerminal() {
+	if out.isTerminal() && len(r.plan.Leftovers) == 0 {
 		_ = out.print("the rules allow " + spell.Count(len(r.plan.Allowed), evidence+" call")) // the table reports a failed write
 	}
 
 	var rows [][]string
 	for _, c := range r.plan.Allowed {
-		rows = append(rows, []string{
-			printable(c.From), printable(c.To), c.Port, or(printable(c.Request)), strings.Join(c.At, ","),
-			cmp.Or(printable(c.Place), c.Last.Local().Format(time.DateTime)),
-		})
+		origin := cmp.Or(printable(c.Place), c.Last.Local().Format(time.DateTime))
+		if c.IsMoved {
+			origin = "no; its rule moves"
+		}
+		rows = append(rows, []string{printable(c.From), printable(c.To), c.Port, or(printable(c.Request)), strings.Join(c.At, ","), origin})
 	}
 	if err := out.rows("FROM TO PORT REQUEST RULES "+strings.ToUpper(evidence), rows); err != nil {
 		return err
 	}
 
-	var lines []string
-	for _, c := range r.changes {
-		lines = append(lines, describeChange(c))
-	}
 	if len(r.changes)+len(r.policies) == 0 {
 		lines = append(lines, "the files have these rules already, so nothing was added; check that no patch replaces them")
 	}

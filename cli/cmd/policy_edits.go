@@ -56,6 +56,8 @@ func describeEdit(c amend.Change) string {
 	switch {
 	case c.IsDeleted:
 		return "deleted " + c.Path
+	case c.Removed > 0 && c.Rules > 0:
+		return fmt.Sprintf("added %s to %s, and removed %d", spell.Count(c.Rules, "rule"), c.Path, c.Removed)
 	case c.Removed > 0:
 		return fmt.Sprintf("removed or narrowed %s in %s", spell.Count(c.Removed, "rule"), c.Path)
 	case c.Rules == 0:

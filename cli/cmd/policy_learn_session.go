@@ -146,6 +146,7 @@ func (s *learnSession) write() error {
 	for _, c := range changes {
 		s.say(describeChange(c))
 	}
+	s.once(s.app.stdout(), "note: ", folder.Notes)
 	return s.app.withRefusedChanges(err)
 }
 

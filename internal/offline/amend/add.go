@@ -67,6 +67,24 @@ func (f *Folder) Add(additions []denials.Addition, inForce simulate.Sketch) erro
 	return f.addPolicies(homeless, holders, inForce)
 }
 
+// Repair is Add for a whole plan, whose leftovers it deletes if they can be edited.
+func (f *Folder) Repair(plan denials.Plan, inForce simulate.Sketch) error {
+	var leaving []*place
+	for _, leftover := range plan.Leftovers {
+		if i := slices.IndexFunc(f.places, func(p *place) bool { return p.deployed[0].ID() == leftover.Resource.ID() }); i >= 0 {
+			leaving = append(leaving, f.places[i])
+			f.places = slices.Delete(f.places, i, i+1)
+		}
+	}
+
+	// The deletions come last, because a file that they would leave empty may get a new policy.
+	err := f.Add(plan.Additions, inForce)
+	for _, p := range leaving {
+		f.deletePolicy(p)
+	}
+	return err
+}
+
 // holders leaves out a waiting policy unless it is in force, because a rule in it would not end a denial.
 func (f *Folder) holders(inForce simulate.Sketch) (all []*holder) {
 	for _, p := range f.places {
@@ -164,6 +182,7 @@ func (f *Folder) addPolicies(additions []denials.Addition, holders []*holder, in
 		if err != nil {
 			return err
 		}
+		f.Notes = append(f.Notes, policy.Notes...)
 
 		var beside *file
 		if own := slices.IndexFunc(holders, func(h *holder) bool { return a.BelongsIn(h.Policy) }); own >= 0 {

@@ -37,6 +37,8 @@ type Renderer func(path string) (Deployment, error)
 
 // Folder is the files of a folder, with the changes that are not saved yet. A single file counts as a folder that can get no other.
 type Folder struct {
+	Notes []string // about the policies that Add has made
+
 	path      string
 	isFile    bool
 	render    Renderer

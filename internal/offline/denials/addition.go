@@ -161,6 +161,8 @@ func (p *planner) additionFor(c *traffic.Connection, direction types.Direction, 
 // originOf says why a connection gets a rule.
 func (p *planner) originOf(c *traffic.Connection) string {
 	switch {
+	case p.moved[c.Key]:
+		return "kept from a deleted NetworkPolicy"
 	case p.isLearning:
 		return "seen while learning"
 	case p.configured != nil:

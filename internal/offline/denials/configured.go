@@ -58,7 +58,7 @@ func (q Request) PlanConfigured(to []string) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
-	return p.complete(slices.DeleteFunc(judged, func(d denial) bool { return !p.mayAllow(d, to) }), nil)
+	return p.completeWithoutLeftovers(slices.DeleteFunc(judged, func(d denial) bool { return !p.mayAllow(d, to) }), nil)
 }
 
 // mayAllow warns of a denied call that gets no rule.
@@ -67,7 +67,7 @@ func (p *planner) mayAllow(d denial, to []string) bool {
 	isLocal := strings.HasPrefix(call.Service, p.workload.Namespace+"/")
 
 	switch {
-	case p.whyStillDenied(d) == nil && len(p.blockedEnds(d)) == 0 && !d.verdict.NeedsName:
+	case !p.lacksRule(d) && !d.verdict.NeedsName:
 		return true
 	case call.Host != "" && call.Port == 0:
 		p.warn("%s gets no rule, because its port is not known; write the rule by hand", call.From(p.name(call.Client)))

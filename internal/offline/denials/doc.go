@@ -8,7 +8,7 @@
 // treats these calls as denials.
 //
 // Package placement chooses the kind of each rule. Another plugin may enforce the NetworkPolicies too, so a call needs
-// rules for both engines (ends.go).
+// rules for both engines (ends.go). A supplement that denies a call by itself is deleted instead of extended (leftover.go).
 //
 // # Neighbours
 //

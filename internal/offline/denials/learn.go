@@ -153,6 +153,11 @@ func (q Request) Learn() (Plan, error) {
 	}
 	l.listSilentCallers(wanted)
 
+	// A leftover stays for now, because learning ends as soon as the cluster has all additions.
+	for _, leftover := range l.leftoversAgainst(wanted) {
+		l.warn("%s", leftover.Warning())
+	}
+
 	// The learner's own ends need rules for the time after its isolation.
 	isolation := l.isolation()
 	if l.Policies, err = l.policiesWith(isolation); err != nil {

@@ -32,6 +32,7 @@ var (
 	newClients = []Workload{far, near, mailer}
 
 	learner = Workload{Name: "report", Node: 1, Servers: []string{"db", "cache"}}
+	late    = Workload{Name: "late", Node: 1, Servers: []string{"db"}}
 )
 
 const (
@@ -80,6 +81,7 @@ func Play(t *testing.T, c Cluster, engine string) {
 	t.Run("no wanted call has failed", s.noWantedCallHasFailed)
 	t.Run("no call of stray has passed", s.strayStayedOut)
 	t.Run("the engine does need the chart's rule", s.removeChartRule)
+	t.Run("an Event deletes the repairs that outlive the chart's policy", s.deleteChartPolicy)
 }
 
 func deployment(name string) string { return Namespace + "/deploy/" + name }
@@ -235,4 +237,24 @@ func (s *scenario) removeChartRule(t *testing.T) {
 	s.writeChartPolicy(t, "")
 	s.run(t, 0, "kubectl apply -f chart.yaml")
 	assert.True(t, soon(func() bool { return !s.Reaches(t, api.Name, db.Name) }), "the engine should block api")
+}
+
+// deleteChartPolicy leaves the database to the NetworkPolicies of the repairs, which lack a rule for api.
+func (s *scenario) deleteChartPolicy(t *testing.T) {
+	s.run(t, 0, "kubectl delete -f chart.yaml")
+	out, _ := s.try(t, readme(t, "check enforcement"))
+	assert.Contains(t, out, "is left over")
+
+	s.Deploy(t, late)
+	out = s.run(t, 0, s.commandOfEvent(t, late)+" --into policies")
+	assert.Regexp(t, `(?s)shop/far [^\n]*its rule moves.*added 4 rules`, out)
+
+	s.run(t, 0, readme(t, "kubectl apply"))
+	for _, command := range regexp.MustCompile(`(?m)^kubectl delete .*`).FindAllString(out, -1) {
+		s.run(t, 0, command)
+	}
+
+	s.awaitAnswers(t, late, api, far, near, learner)
+	assert.False(t, s.Reaches(t, stray.Name, db.Name), "Weir's own policy should still keep stray out")
+	assert.NotContains(t, s.run(t, 0, "kubectl get networkpolicies -n shop -o name"), "networkpolicy")
 }
