@@ -17,6 +17,9 @@ func TestANarrowedRuleCanOnlyDenyMoreAndAWidenedOneMayAllowMore(t *testing.T) {
 	fromApps := func(condition string) string {
 		return fromPods("matchExpressions: [{key: app, operator: " + condition + "}]")
 	}
+	withRules := func(rules string) string {
+		return webPolicy("ingress: [{fromEndpoints: [{}], toPorts: [{ports: [{port: '80', protocol: TCP}]" + rules + "}]}]")
+	}
 	toWorld := webPolicy("egress: [{toEntities: [world]}]")
 
 	for name, c := range map[string]struct{ wide, narrow string }{
@@ -29,6 +32,7 @@ func TestANarrowedRuleCanOnlyDenyMoreAndAWidenedOneMayAllowMore(t *testing.T) {
 		"fewer values":              {fromApps("In, values: [gateway, web]"), fromApps("In, values: [gateway]")},
 		"a value instead of any":    {fromApps("Exists"), fromApps("In, values: [gateway]")},
 		"more excluded values":      {fromApps("NotIn, values: [db]"), fromApps("NotIn, values: [db, web]")},
+		"only some requests":        {withRules(""), withRules(", rules: {http: [{method: GET}]}")},
 		"a first policy":            {"", fromPods("matchLabels: {app: gateway}")},
 	} {
 		for input, beside := range map[string]string{"all pods are read": webAndDB, "a chart is remote": webAndDB + remoteRelease} {
@@ -47,8 +51,13 @@ func TestARuleThatIsNotWithinTheOldOneMayAllowMoreForUnreadPods(t *testing.T) {
 	toBlock := func(block string) string { return dbPolicy("egress: [{to: [{ipBlock: {cidr: " + block + "}}]}]") }
 	ciliumToBlock := strings.ReplaceAll(webPolicy("egress: [{toCIDR: [10.0.0.0/8]}]"), "web", "db")
 	ciliumToWorld := strings.ReplaceAll(webPolicy("egress: [{toEntities: [world]}]"), "web", "db")
+	allowing := func(requests string) string {
+		rules := "ingress: [{toPorts: [{ports: [{port: '80', protocol: TCP}]}]}, " +
+			"{toPorts: [{ports: [{port: '80', protocol: TCP}], rules: {http: [" + requests + "]}}]}]"
+		return strings.ReplaceAll(webPolicy(rules), "web", "db")
+	}
 
-	// A pod with only a part of the selected labels keeps Weir from making one up, so no verdict shows these changes.
+	// Weir makes up no pod for a selector that has the labels of a known pod and more, so no verdict shows these changes.
 	unread := strings.NewReplacer("matchLabels: {app: db}", "matchLabels: {app: db, tier: data}")
 
 	for name, c := range map[string]struct{ old, now string }{
@@ -57,6 +66,7 @@ func TestARuleThatIsNotWithinTheOldOneMayAllowMoreForUnreadPods(t *testing.T) {
 		"the other address family":      {toBlock("0.0.0.0/0"), toBlock("'2001:db8::/32'")},
 		"a block that now has pods":     {ciliumToBlock, toBlock("10.1.0.0/16")},
 		"pods are not in the world":     {ciliumToWorld, toBlock("10.1.0.0/16")},
+		"a further request":             {allowing("{method: GET}"), allowing("{method: GET}, {method: PUT}")},
 		"a first policy":                {"", toBlock("10.1.0.0/16")},
 	} {
 		t.Run(name, func(t *testing.T) {

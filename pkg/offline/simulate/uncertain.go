@@ -148,7 +148,20 @@ func appendJoiningPorts(lines []string, line, port string) []string {
 
 // wasUnrestricted reports whether a clause allows traffic that nothing restricted before. The first policy of a pod only closes.
 func (d *differ) wasUnrestricted(old clauseSet, c ownedClause) bool {
-	return c.verdict == types.Allow && d.clusters[0].world.Mode != types.ModeAlways && !old.anyNear(c, c.mayBeRestrictedBy)
+	isFirst := d.clusters[0].world.Mode != types.ModeAlways && !old.anyNear(c, c.mayBeRestrictedBy)
+	return c.verdict == types.Allow && (isFirst || old.admitsEveryRequest(c))
+}
+
+// admitsEveryRequest reports whether the connections of an ingress clause are allowed, and no rule limits their requests.
+// At egress, a new DNS rule may make rules for names take effect.
+func (s clauseSet) admitsEveryRequest(c ownedClause) bool {
+	if c.request == "" || c.direction != types.Ingress {
+		return false
+	}
+
+	c.request = ""
+	limits := func(o ownedClause) bool { return o.request != "" && c.mayBeRestrictedBy(o) }
+	return s.anyNear(c, c.impliedBy) && !s.anyNear(c, limits)
 }
 
 // causes holds the rules and policies that the certain changes name, and whether one of those changes opens.
