@@ -1,9 +1,12 @@
 package policy
 
 import (
+	"crypto/sha256"
 	"encoding/binary"
+	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
@@ -169,7 +172,20 @@ func IsWildcard(p types.Peer) bool {
 
 // PeerKey returns a key for the selection of a peer: peers with equal keys select the
 // same identities.
+//
+// A long list of excepts or values is replaced by its hash, because the tables of an Index
+// silently cut a key after 65,535 bytes.
 func PeerKey(p types.Peer) string {
+	const longest = 1024
+
+	key := fullPeerKey(p)
+	if len(key) <= longest {
+		return key
+	}
+	return fmt.Sprintf("#%x", sha256.Sum256([]byte(key)))
+}
+
+func fullPeerKey(p types.Peer) string {
 	switch {
 	case IsWildcard(p):
 		return "*"
@@ -188,10 +204,7 @@ func PeerKey(p types.Peer) string {
 		if p.CIDR.Unshared {
 			key += "="
 		}
-		for _, e := range slices.Compact(excepts) {
-			key += "!" + e
-		}
-		return key
+		return strings.Join(append([]string{key}, slices.Compact(excepts)...), "!")
 	}
 	return "e" + p.Entity
 }

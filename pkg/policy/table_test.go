@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"testing"
@@ -39,4 +40,46 @@ func TestIdentitiesThatShareRunsAreFoundAndLeaveNothing(t *testing.T) {
 		x, _ = x.Apply(Events{Removed: x.Identities()})
 		require.Zero(t, tablesOf(x).terms.Len())
 	})
+}
+
+// The tables cut a key after 65,535 bytes, which a few thousand excepts or values exceed.
+func TestPeersWithLongListsSelectAndLeaveNothing(t *testing.T) {
+	var blocklist []netip.Prefix
+	var apps []string
+	for i := range 6000 {
+		blocklist = append(blocklist, netip.PrefixFrom(netip.AddrFrom4([4]byte{198, 18, byte(i / 256), byte(i)}), 32))
+		apps = append(apps, fmt.Sprint("application-", i))
+	}
+
+	except := func(list []netip.Prefix) types.Peer {
+		return types.Peer{CIDR: &types.CIDRPeer{Prefix: netip.MustParsePrefix("0.0.0.0/0"), Except: list}}
+	}
+	notIn := func(list []string) types.Peer {
+		s := labels.NewSelector(labels.Requirement{Source: "k8s", Key: "app", Operator: labels.NotIn, Values: list})
+		return types.Peer{Labels: &s}
+	}
+	last := blocklist[5999]
+
+	for name, c := range map[string]struct {
+		without, with types.Peer // they differ only in whether they select the identity
+		identity      labels.LabelArray
+	}{
+		"excepts": {except(blocklist), except(blocklist[:5999]), labels.NewLabelArray(labels.CIDRLabel(last), labels.WorldLabel(last.Addr()))},
+		"values":  {notIn(apps), notIn(apps[:5999]), labels.LabelArray{labels.New("k8s", "app", apps[5999])}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			peers := []types.Peer{c.without, c.with}
+			x, _ := NewIndex(nil).Apply(Events{Select: peers})
+			x, _ = x.Apply(Events{Added: identity.IdentityMap{300: c.identity}})
+
+			selected, _ := x.Matches(c.without)
+			require.NotContains(t, selected, identity.NumericIdentity(300))
+			selected, _ = x.Matches(c.with)
+			require.Contains(t, selected, identity.NumericIdentity(300))
+
+			x, _ = x.Apply(Events{Unselect: peers})
+			require.Zero(t, tablesOf(x).selections.Len())
+			require.Zero(t, tablesOf(x).watchers.Len())
+		})
+	}
 }
