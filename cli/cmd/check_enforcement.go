@@ -103,7 +103,12 @@ func (a *app) printRecordedCaveats(recorded recording.Outcome, q *enforcementFla
 		out.printCauses("warning: ", causes)
 	}
 
-	printCoverage(out, recorded.Coverage)
+	if a.format == "wide" {
+		_ = out.print(recorded.Coverage.Lines()...)
+	} else {
+		printCoverage(out, recorded.Coverage)
+	}
+
 	err := q.reportSettled(out, recorded.Settled, false)
 	if isBrief {
 		_ = out.answer("", nil, "-o wide explains each warning, and says what to do")

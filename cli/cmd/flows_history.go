@@ -30,7 +30,7 @@ func (f *coverageFlag) checkCoverage(s history.Summary) error {
 		spell.Count(len(s.Gaps), "gap"), s.Gaps[0])
 }
 
-func printCoverage(to stream, s history.Summary) { _ = to.print(s.Lines()...) }
+func printCoverage(to stream, s history.Summary) { _ = to.print(s.ShortLines()...) }
 
 // historyQuery holds the flags that ask the local agent, a relay or a cluster for its history.
 type historyQuery struct {

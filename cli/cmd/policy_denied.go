@@ -132,7 +132,7 @@ func (a *app) runDenied(c *cobra.Command, args []string, fromAgents bool, q *his
 	}
 
 	if len(request.Record.Nodes) > 0 {
-		result.coverage = coverage.Lines()
+		result.coverage = coverage.ShortLines()
 	}
 	return a.printDenied(result, folder != nil)
 }

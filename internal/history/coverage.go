@@ -61,8 +61,17 @@ type Summary struct {
 	Gaps  []string  `json:"gaps"` // what the record cannot show
 	Notes []string  `json:"notes,omitempty"`
 
-	lost []string // the departed nodes among the Gaps
+	lost  []string   // the departed nodes among the Gaps
+	brief []briefGap // those Gaps that sum up pauses shorter than BriefGap
 }
+
+type briefGap struct {
+	text  string
+	total time.Duration
+}
+
+// BriefGap is longer than the pause of an agent that restarts.
+const BriefGap = time.Minute
 
 // Begin returns the first time that any node has watched, but none before Since.
 func (r *Record) Begin() time.Time {
@@ -133,9 +142,13 @@ func (r *Record) Summary(namespace string) Summary {
 			gap("kube-proxy on node %s masquerades pods, so clients in a node's network cannot be told from them", n.Node)
 		}
 
-		pause, lost := n.missed(r.Since)
+		pause, longest, lost := n.missed(r.Since)
 		if pause > 0 {
-			gap("node %s did not record for %s", n.Node, max(pause.Round(time.Second), time.Second))
+			pause = max(pause.Round(time.Second), time.Second)
+			gap("node %s did not record for %s", n.Node, pause)
+			if longest < BriefGap {
+				s.brief = append(s.brief, briefGap{s.Gaps[len(s.Gaps)-1], pause})
+			}
 		}
 		if lost > 0 {
 			gap("node %s lost %s", n.Node, spell.Count(int(lost), "event"))
@@ -160,7 +173,7 @@ func (n Coverage) watchedFromTheStart() bool {
 	return !n.Joined.IsZero() && n.Watched[0].From.Sub(n.Joined) < 5*time.Minute
 }
 
-func (n Coverage) missed(since time.Time) (pause time.Duration, lost uint64) {
+func (n Coverage) missed(since time.Time) (pause, longest time.Duration, lost uint64) {
 	covered := since // intervals overlap after the clock was set back
 	for i, w := range n.Watched {
 		if !w.To.Before(since) {
@@ -168,10 +181,11 @@ func (n Coverage) missed(since time.Time) (pause time.Duration, lost uint64) {
 		}
 		if i > 0 {
 			pause += max(0, w.From.Sub(covered))
+			longest = max(longest, w.From.Sub(covered))
 		}
 		covered = latest(covered, w.To)
 	}
-	return pause, lost
+	return pause, longest, lost
 }
 
 // Lines returns a sentence about the time, and one for each of the first gaps.
@@ -194,6 +208,22 @@ func (s Summary) Lines() []string {
 	}
 	for _, note := range s.Notes {
 		lines = append(lines, spell.Printable(note))
+	}
+	return lines
+}
+
+// ShortLines is Lines with one clause for all brief gaps. Each rollout of the agents leaves some for weeks.
+func (s Summary) ShortLines() []string {
+	var most time.Duration
+	s.Gaps = slices.Clone(s.Gaps)
+	for _, brief := range s.brief {
+		most = max(most, brief.total)
+		s.Gaps = slices.DeleteFunc(s.Gaps, func(gap string) bool { return gap == brief.text })
+	}
+
+	lines := s.Lines()
+	if most > 0 {
+		lines[0] += fmt.Sprintf(", as are short gaps (up to %s per node)", most)
 	}
 	return lines
 }

@@ -1,13 +1,6 @@
 package ui
 
-import (
-	"time"
-
-	"github.com/weirnet/weir/internal/history"
-)
-
-// briefGap is longer than the pause of an agent that restarts.
-const briefGap = time.Minute
+import "github.com/weirnet/weir/internal/history"
 
 // hasOnlyBriefGaps reports whether the record lacks nothing but pauses of seconds, which need no warning.
 func (s *snapshot) hasOnlyBriefGaps(namespace string) bool {
@@ -24,14 +17,14 @@ func (s *snapshot) hasOnlyBriefGaps(namespace string) bool {
 func withoutBriefGaps(n history.Coverage) history.Coverage {
 	watched := make([]history.Interval, len(n.Watched))
 	for i, w := range n.Watched {
-		if i > 0 && w.From.Sub(watched[i-1].To) < briefGap {
+		if i > 0 && w.From.Sub(watched[i-1].To) < history.BriefGap {
 			w.From = watched[i-1].To
 		}
 		watched[i] = w
 	}
 	n.Watched = watched
 
-	if len(watched) > 0 && watched[0].From.Sub(n.Joined) < briefGap {
+	if len(watched) > 0 && watched[0].From.Sub(n.Joined) < history.BriefGap {
 		n.Preceded = nil
 	}
 	return n

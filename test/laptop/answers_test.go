@@ -38,6 +38,7 @@ var varying = [][2]string{
 	{`\d(\s+of\s+)\d(\s+day)s?`, "1${1}1${2}"},
 	{`v1\.\d+\.\S+`, "v1.34.3"},
 	{`(?m)^gap: node \S+ did not record for .*\n`, ""}, // the scene has restarted its agents
+	{`,\s+as\s+are\s+short\s+gaps\s+\([^)]*\)`, ""},
 }
 
 // wholeAnswers plays testdata/answers.txt on a terminal of 100 columns. It must be the first to use its scene.
