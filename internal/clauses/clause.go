@@ -133,16 +133,15 @@ func (c Clause) String() string {
 	if c.Rule == nil {
 		return fmt.Sprintf("the isolation of the %s of %s", c.Direction, Describe(c.Policy.Subject))
 	}
-	return c.ends() + " on " + c.portAndRequest()
+	return ends(c.Direction, Describe(c.Policy.Subject), describePeer(c.Peer)) + " on " + c.portAndRequest()
 }
 
 // ends names the client first.
-func (c Clause) ends() string {
-	subject := Describe(c.Policy.Subject)
-	if c.Direction == types.Ingress {
-		return describePeer(c.Peer) + " -> " + subject
+func ends(direction types.Direction, subject, peer string) string {
+	if direction == types.Ingress {
+		return peer + " -> " + subject
 	}
-	return subject + " -> " + describePeer(c.Peer)
+	return subject + " -> " + peer
 }
 
 func (c Clause) portAndRequest() string {
@@ -178,7 +177,7 @@ func Describe(s labels.Selector) string {
 		case isEquality(r):
 			parts = append(parts, r.Key+"="+r.Values[0])
 		default:
-			parts = append(parts, labels.NewSelector(r).String())
+			parts = append(parts, strings.Replace(labels.NewSelector(r).String(), r.Source+":", "", 1))
 		}
 	}
 

@@ -26,12 +26,20 @@ func (s Set) Uncovered(all []Clause) []Clause {
 	})
 }
 
+// CoversFor reports whether a clause of the set says as much for one pod, whichever other pods the two select.
+func (s Set) CoversFor(pod labels.LabelArray, narrow Clause) bool {
+	return slices.ContainsFunc(s.Clauses, func(wide Clause) bool {
+		return coversTraffic(wide, narrow) && wide.Policy.Selects(pod) && s.coversPeer(wide.Peer, narrow.Peer)
+	})
+}
+
 func (s Set) covers(wide, narrow Clause) bool {
-	return wide.effect() == narrow.effect() &&
-		coversPort(wide.Port, narrow.Port) &&
-		coversRequest(wide, narrow) &&
-		s.coversSelector(wide.Policy.Subject, narrow.Policy.Subject) &&
-		s.coversPeer(wide.Peer, narrow.Peer)
+	return coversTraffic(wide, narrow) && s.coversSelector(wide.Policy.Subject, narrow.Policy.Subject) && s.coversPeer(wide.Peer, narrow.Peer)
+}
+
+// coversTraffic compares all but the two ends.
+func coversTraffic(wide, narrow Clause) bool {
+	return wide.effect() == narrow.effect() && coversPort(wide.Port, narrow.Port) && coversRequest(wide, narrow)
 }
 
 func coversPort(wide, narrow *types.Port) bool {

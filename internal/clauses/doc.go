@@ -2,7 +2,7 @@
 //
 // Of splits policies into clauses: each has one subject, direction, peer, port and request, or only isolates. So rules
 // that were reordered, merged or moved to another policy give the same clauses. A Set tells whether one of its clauses
-// says at least as much as another. A Change lists what it stops allowing.
+// says at least as much as another. A Change lists what it stops allowing, and for which of the known workloads.
 //
 // Verdicts cannot do this job, because they need pods, and the workload that loses a rule often has none at the moment.
 //

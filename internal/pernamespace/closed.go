@@ -36,6 +36,11 @@ func (n Namespaces) WidenedBy(p *types.Policy, policies []*types.Policy) []*type
 		return nil
 	}
 
+	// A tightened policy admits only nodes. One that admits anybody is not meant to keep those out.
+	if !slices.ContainsFunc(p.Rules, func(r types.Rule) bool { return !admitsNodes(r) }) {
+		policies = slices.DeleteFunc(slices.Clone(policies), admitsAnybody)
+	}
+
 	group, isGroup := nsgroup.Of(p)
 	if !isGroup {
 		return Namespaces{p.Resource.Namespace: n[p.Resource.Namespace]}.Closing(p.Subject, policies)
@@ -69,9 +74,9 @@ func Holder(server labels.LabelArray, policies []*types.Policy, known Namespaces
 }
 
 // closesIngress reports whether a policy of the user denies calls that an ordinary allow rule would let pass.
-// Deny rules outside the tier Baseline win anyway, and Calico does not read Weir's policies.
+// Deny rules outside the tier Baseline win anyway.
 func closesIngress(p *types.Policy) bool {
-	if isSuggested(p) || IsPolicy(p) || p.Nodes || p.Order != nil || !p.Expires.IsZero() {
+	if !isOfUser(p) {
 		return false
 	}
 
@@ -86,6 +91,18 @@ func closesIngress(p *types.Policy) bool {
 		}
 	}
 	return closes
+}
+
+// isOfUser reports whether a policy is a lasting one for pods that Weir enforces, but has not written.
+func isOfUser(p *types.Policy) bool {
+	return !isSuggested(p) && !IsPolicy(p) && !p.Nodes && p.Order == nil && p.Expires.IsZero()
+}
+
+// admitsAnybody reports whether a policy has an ingress rule for anybody, on whichever ports.
+func admitsAnybody(p *types.Policy) bool {
+	return slices.ContainsFunc(p.Rules, func(r types.Rule) bool {
+		return r.Direction == types.Ingress && r.Verdict == types.Allow && isForAnybody(r)
+	})
 }
 
 func isForAnybody(r types.Rule) bool {

@@ -13,5 +13,5 @@
 // # Neighbours
 //
 // Package suggest writes the policies, and package denials adds to them. Lint and package staged report a policy that
-// has come to widen one of the user's.
+// has come to widen one of the user's, and a rule of the user that undoes a tightening.
 package pernamespace

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/clauses"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/mesh/podname"
 	"github.com/weirnet/weir/internal/offline/inventory"
@@ -99,8 +98,8 @@ func endsOf(c *traffic.Connection, v replay.Verdict) []end {
 func (q Check) Run() (Result, error) {
 	all := q.Cluster.Connections(q.Record)
 	r := Result{Coverage: q.Record.Summary(q.Namespace), Connections: all, judgedByName: map[outsidePort]bool{}}
-	r.Withdrawn = clauses.Change{Before: q.InForce.Policies, After: q.Staged.Policies, Mode: q.Staged.Mode}.Withdrawn(q.Namespace)
-	r.Withdrawn = append(r.Withdrawn, q.withdrawnFromEngine(r.Withdrawn)...)
+	workloads := q.workloads(all)
+	r.Withdrawn = q.withdrawn(workloads)
 
 	passing, restricted, err := q.stillPassing(all)
 	if err != nil {
@@ -196,6 +195,7 @@ func (q Check) Run() (Result, error) {
 		risks,
 		q.leftovers(),
 		q.widenedPolicies(),
+		q.untightened(workloads),
 		q.UnnamedAddresses(passing),
 		warnings.Of(warnings.UnseenLabels, unseenLabels...),
 		warnings.Of(warnings.Lifted, lifted...),

@@ -42,12 +42,12 @@ func (q Check) judgeInBothEngines(passing []*traffic.Connection, visit func(*tra
 func isOfEngine(j *explain.Judgement) bool { return j != nil && j.Rule.Ref.Engine != "" }
 
 // withdrawnFromEngine describes what only the other engine stops allowing, given what Weir does.
-func (q Check) withdrawnFromEngine(ofWeir []string) (lines []string) {
+func (q Check) withdrawnFromEngine(ofWeir []string, workloads []clauses.Workload) (lines []string) {
 	if q.Engine == "" {
 		return nil
 	}
 
-	change := clauses.Change{Before: otherengine.Policies(q.InForce.Policies), After: otherengine.Policies(q.Staged.Policies)}
+	change := clauses.Change{Before: otherengine.Policies(q.InForce.Policies), After: otherengine.Policies(q.Staged.Policies), Workloads: workloads}
 	for _, line := range change.Withdrawn(q.Namespace) {
 		if !slices.Contains(ofWeir, line) {
 			lines = append(lines, line+"; "+q.Engine+" reads only NetworkPolicies")

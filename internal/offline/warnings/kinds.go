@@ -39,6 +39,7 @@ const (
 
 	// The policies allow more than one would expect.
 
+	Untightened
 	NoLabels
 	Inseparable
 	Lifted
@@ -152,6 +153,10 @@ var headings = map[Kind]heading{
 	EphemeralRange: {
 		"these calls go to several ports that no container or Service is known to declare, so the whole ephemeral range is allowed",
 		"if a server has fixed ports, put those into the rules",
+	},
+	Untightened: {
+		"tightened workloads are open, because allow rules add up",
+		"narrow these rules or turn their policies off, for a chart in its values; check that before you apply it, and suggest again",
 	},
 	NoLabels: {
 		"pods of these namespaces have no labels, so their selectors also match future workloads there",

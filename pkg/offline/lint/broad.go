@@ -48,12 +48,11 @@ func (l *linter) reportIdle(idle []idleRule) {
 		}
 	}
 
-	l.broad = map[string]bool{}
 	for _, name := range slices.Sorted(maps.Keys(covered)) {
 		narrow := slices.Compact(slices.Sorted(slices.Values(covered[name])))
 
 		// With one rule against one, nothing tells which of them is the mistake.
-		if wide := allows[name]; len(narrow) > 1 || wide.emptyPeerPath() != "" {
+		if wide := allows[name]; !l.broad[name] && (len(narrow) > 1 || wide.emptyPeerPath() != "") {
 			l.broad[name] = true
 			l.reportBroad(wide, narrow, conditionOfRemoval(decidesAlone[name]))
 		}

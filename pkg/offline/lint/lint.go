@@ -95,6 +95,7 @@ func Check(objects []k8s.Object, w World, opts k8s.Options) (found []Finding, le
 func newLinter(w World, objects []k8s.Object, opts k8s.Options, most int) *linter {
 	l := &linter{world: w, cluster: opts.ClusterName, typos: map[string]bool{}, outside: map[string]bool{}, most: most, known: newKnown(w), dead: map[string]bool{}, unseen: map[string]bool{}, fields: map[field]bool{}, idle: map[*types.Rule]bool{}}
 	l.hasGateway = opts.IngressPods != ""
+	l.broad = map[string]bool{}
 	l.peers, l.selectsPeers = peerClustersOf(w.Mesh), map[string]bool{}
 	for i := range objects {
 		l.add(&objects[i], opts)
@@ -112,6 +113,7 @@ func newLinter(w World, objects []k8s.Object, opts k8s.Options, most int) *linte
 	}
 	if len(l.parts) > 0 {
 		l.namespaces()
+		l.undoneTightenings()
 		l.against()
 	}
 	exposed := map[string]bool{}

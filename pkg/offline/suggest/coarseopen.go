@@ -7,6 +7,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/weirnet/weir/internal/pernamespace"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/spell"
 )
@@ -62,8 +63,8 @@ func (m *maker) listOpenInCoarse() (lines []string) {
 			}
 			for _, p := range m.policiesOf(w) {
 				admitsStrangers := func(r types.Rule) bool {
-					peers := m.strangersOf(r, namespace)
-					return r.Direction == types.Ingress && peers != "" && peers != podsOfNamespace
+					peers := pernamespace.Strangers(r, namespace, m.cluster)
+					return r.Direction == types.Ingress && peers != "" && peers != pernamespace.OwnPods
 				}
 				if slices.ContainsFunc(p.Rules, admitsStrangers) {
 					generous = append(generous, p)

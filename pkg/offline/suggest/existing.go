@@ -1,7 +1,6 @@
 package suggest
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -13,7 +12,7 @@ import (
 	"github.com/weirnet/weir/internal/allowall"
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/proposal"
-	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/internal/pernamespace"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
@@ -158,8 +157,8 @@ func (m *maker) listOpen() (lines []string) {
 		}
 		for _, p := range m.policiesOf(w) {
 			for _, r := range p.Rules {
-				if peers := m.strangersOf(r, w.namespace); peers != "" {
-					text := fmt.Sprintf("%s allows %s at the %s of ", p.Resource, peers, r.Direction)
+				if peers := pernamespace.Strangers(r, w.namespace, m.cluster); peers != "" {
+					text := p.Resource.String() + " " + pernamespace.Allows(r, peers) + " of "
 					wider[text] = append(wider[text], w.String())
 				}
 			}
@@ -202,34 +201,4 @@ func (m *maker) openForNewPods() []string {
 		return []string{"namespaces without a policy " + defaultDenyName + ", such as new ones"}
 	}
 	return []string{"pods that no policy selects, such as new ones, in new namespaces and in " + some(open, 30) + advice}
-}
-
-const podsOfNamespace = "all pods of the namespace"
-
-// strangersOf names the peers that a rule allows without asking who they are, or returns "".
-func (m *maker) strangersOf(r types.Rule, namespace string) (peers string) {
-	if r.Verdict != types.Allow || (r.Ports != nil && len(r.Ports) == 0) {
-		return ""
-	}
-	if r.Peers == nil {
-		return "everybody"
-	}
-
-	podOf := func(namespace string) labels.LabelArray {
-		return labels.PodLabels(labels.Pod{Namespace: namespace, Cluster: m.cluster})
-	}
-	world := labels.NewLabelArray(labels.Reserved(labels.NameWorldIPv4))
-	for _, p := range r.Peers {
-		switch {
-		case p.Entity != "":
-			return "everybody"
-		case p.CIDR != nil && p.CIDR.Prefix.Bits() == 0, p.Labels != nil && p.Labels.Matches(world):
-			peers = "the world"
-		case p.Labels != nil && p.Labels.Matches(podOf("another "+namespace)):
-			peers = cmp.Or(peers, "all pods")
-		case p.Labels != nil && p.Labels.Matches(podOf(namespace)):
-			peers = cmp.Or(peers, podsOfNamespace)
-		}
-	}
-	return peers
 }

@@ -164,7 +164,7 @@ func TestWhatStaysOpenIsListedAndDefaultDenyClosesIt(t *testing.T) {
 	assert.Subset(t, r.Proposal.Open, []string{
 		"the ingress of monitoring/prometheus, shop/idle",
 		"the egress of kube-system/coredns, shop/idle, shop/redis",
-		"NetworkPolicy shop/redis allows everybody at the ingress of shop/redis",
+		"NetworkPolicy shop/redis allows everybody on 6379/TCP at the ingress of shop/redis",
 	})
 
 	r = suggestFor(t, cluster, suggest.Options{DNS: true, Layout: proposal.Layout{DefaultDeny: true}}, shop...)
