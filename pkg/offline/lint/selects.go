@@ -80,7 +80,10 @@ func (l *linter) subject(p part) {
 			"the selected pods use the network of their node, so the policy does not apply to them")
 		return
 	}
-	l.reportUnmatched(p, NoSubject, field, s, "the policy selects no pod")
+	const effect = "the policy selects no pod"
+	if !l.reportFinished(p, NoSubject, field, s, effect) {
+		l.reportUnmatched(p, NoSubject, field, s, effect)
+	}
 }
 
 // peer reports a label selector that nothing known matches.
@@ -110,6 +113,9 @@ func (l *linter) peer(p part, r *types.Rule, i int, s labels.Selector) {
 		return
 	}
 	l.dead[r.Ref.Key()] = true
+	if l.reportFinished(p, NoPeer, p.peerPath(r, i), s, "the peer matches nobody") {
+		return
+	}
 	own := labels.Requirement{Source: labels.SourceK8s, Key: labels.KeyPodNamespace, Operator: labels.In, Values: []string{p.object.Namespace}}
 	if rs := namespacePart(s); len(rs) == 1 && labels.NewSelector(rs...).Key() == labels.NewSelector(own).Key() {
 		if where := l.namespacesOf(labels.NewSelector(podPart(s)...)); len(where) > 0 {
