@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirnet/weir/cli/folder"
 	"github.com/weirnet/weir/cli/internal/ci"
+	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/pkg/offline/replay"
 	"github.com/weirnet/weir/pkg/spell"
 )
@@ -31,6 +32,7 @@ func (a *app) diffRecorded(f replayFlags, stdin io.Reader, old, now *folder.Fold
 		return replay.Result{}, err
 	}
 	a.progress.step("comparing")
+	old, now = ci.WithoutSwitch(old, now)
 	return recording.Diff(old.Sketch, now.Sketch)
 }
 
@@ -62,7 +64,7 @@ func (a *app) printReplay(r replay.Result) error {
 			fmt.Fprintf(a.out, "  old ingress %s\n  new ingress %s\n", c.Old.Ingress, c.New.Ingress)
 		}
 	}
-	for _, line := range replayCaveats(r) {
+	for _, line := range replayCaveats(r, history.Summary.ShortLines) {
 		fmt.Fprintln(a.out, line)
 	}
 	_, err := fmt.Fprintf(a.out, "%d of %d recorded connections and requests would change.\n", changed, r.Judged)
@@ -82,7 +84,7 @@ func changeLine(c replay.Change) string {
 }
 
 // replayCaveats says what a replay could not see.
-func replayCaveats(r replay.Result) (lines []string) {
+func replayCaveats(r replay.Result, describe func(history.Summary) []string) (lines []string) {
 	for _, u := range r.Unjudged {
 		which := spell.Count(int(u.Count), "record")
 		if u.Line > 0 {
@@ -97,7 +99,7 @@ func replayCaveats(r replay.Result) (lines []string) {
 		lines = append(lines, "warning: the recording lacks "+spell.Count(int(r.Lost), "lost event"))
 	}
 	if r.Coverage != nil {
-		lines = append(lines, r.Coverage.Lines()...)
+		lines = append(lines, describe(*r.Coverage)...)
 	}
 	return lines
 }
@@ -113,7 +115,7 @@ func (a *app) replayForCI(f replayFlags, stdin io.Reader) *ci.Replay {
 			return ci.Replayed{}, nothingJudged(f.file)
 		}
 
-		out := ci.Replayed{Judged: result.Judged, Caveats: replayCaveats(result)}
+		out := ci.Replayed{Judged: result.Judged, Caveats: replayCaveats(result, history.Summary.Lines)}
 		for _, c := range result.Changes {
 			out.Changes = append(out.Changes, ci.ReplayedChange{Text: changeLine(c), Denied: c.New.Verdict == "deny", Count: c.Count})
 		}

@@ -9,4 +9,5 @@
 //     (internal/history/event.go).
 //
 // The commands that write or review policies leave it out. Those that tell verdicts, such as "weir why", do not.
+// A comparison leaves it out if both sides have it.
 package allowall

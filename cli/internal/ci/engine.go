@@ -17,12 +17,22 @@ import (
 // The same holds for policies that may not be installed, such as hooks.
 func Compare(old, now *folder.Folder, scope Scope) (simulate.Difference, error) {
 	peering.Align(old, now)
+	switchedOld, switchedNow := old, now
+	old, now = WithoutSwitch(old, now)
 	d, err := compareAsWritten(old, now, scope)
 	if err != nil {
 		return d, err
 	}
 	d.MadeUp = selectorsOfMadeUpPods(now.Sketch)
 	d.Unmatched = append(d.Unmatched, folder.UnjudgedChanges(old, now)...)
+
+	if switchedOld != old {
+		switched, err := compareAsWritten(switchedOld, switchedNow, scope)
+		if err != nil {
+			return d, err
+		}
+		addOpenings(&d, switched, ", while the emergency switch is on")
+	}
 
 	enforcedOld, oldEngine := old.AsEnforced()
 	enforcedNow, newEngine := now.AsEnforced()

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/internal/allowall"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/k8s"
@@ -111,6 +112,8 @@ func (l *linter) mesh(opts k8s.Options) {
 		return
 	}
 
+	l.world.Mesh = new(withoutSwitch(*l.world.Mesh))
+
 	// Where two ends have one address, the commands that judge say so.
 	if joined, err := clusterOf(*l.world.Mesh); err == nil {
 		l.unevenServices(joined)
@@ -119,6 +122,16 @@ func (l *linter) mesh(opts k8s.Options) {
 	} else {
 		l.leftOut = append(l.leftOut, "the clusters were not judged together (WL305, WL306): "+err.Error())
 	}
+}
+
+// withoutSwitch leaves out the emergency switch of each cluster.
+func withoutSwitch(s simulate.Sketch) simulate.Sketch {
+	s.Policies = allowall.Without(s.Policies)
+	s.Peers = slices.Clone(s.Peers)
+	for i, peer := range s.Peers {
+		s.Peers[i] = withoutSwitch(peer)
+	}
+	return s
 }
 
 func clusterOf(s simulate.Sketch) (*simulate.Cluster, error) {
