@@ -17,6 +17,10 @@ func TestSuggestedRulesForAFinishedJobAreOnlyNotes(t *testing.T) {
 	out := policySays(t, "lint all.yaml", exitOK, "WL202 no-subject (note)", "WL203 no-peer (note)", "weir policy unused")
 	assert.Equal(t, 1, strings.Count(out, "WL203"), out)
 
+	hasFlag := strings.Replace(appNamed("api"), "app: api", `cached: "true"`, 1)
+	inRepository(t, "all.yaml", webAndDB+hasFlag+strings.ReplaceAll(suggested, "app: migrate", `solver: "true"`))
+	policySays(t, "lint all.yaml", exitOK, "WL202 no-subject (note)")
+
 	for name, objects := range map[string]string{
 		"the user has written them":    policies,
 		"the workload has a new label": strings.Replace(appNamed("migrate"), "app: migrate", "app: schema", 1) + suggested,

@@ -23,8 +23,8 @@ func (s *adviceScene) tighten() (output string) { return s.suggest("-n", "data",
 func (s *adviceScene) warningsOfCheck() string { return strings.Join(s.check().Warnings, "\n") }
 
 func (s *adviceScene) findings() string {
-	write(s.T, "pods.yaml", strings.Replace(appNamed("bouncer"), "name: bouncer", "name: bouncer, namespace: data", 1))
-	_, out, _ := runWeir(s, "policy", "lint", "policies", "pods.yaml")
+	write(s.T, "policies/pods.yaml", strings.Replace(appNamed("bouncer"), "name: bouncer", "name: bouncer, namespace: data", 1))
+	_, out, _ := runWeir(s, "policy", "lint", "policies")
 	return out
 }
 

@@ -22,10 +22,11 @@ func (l *linter) reportFinished(p part, c Code, path string, s labels.Selector, 
 	namespace := labels.NewSelector(namespacePart(s)...)
 	neighbours := slices.DeleteFunc(slices.Clone(l.world.Pods), func(pod simulate.Pod) bool { return !namespace.Matches(pod.Labels) })
 	missing := slices.DeleteFunc(podPart(s), func(r labels.Requirement) bool { return l.known.pods.any(namespace.With(r)) })
-	hasLeftNoTrace := func(r labels.Requirement) bool {
-		return len(r.Values) == 1 && !slices.ContainsFunc(neighbours, func(pod simulate.Pod) bool { return bears(pod, r.Values[0]) })
+	seemsRelabelled := func(r labels.Requirement) bool {
+		isName := len(r.Values) == 1 && r.Values[0] != "true"
+		return isName && slices.ContainsFunc(neighbours, func(pod simulate.Pod) bool { return bears(pod, r.Values[0]) })
 	}
-	if len(missing) == 0 || slices.ContainsFunc(missing, func(r labels.Requirement) bool { return !hasLeftNoTrace(r) }) {
+	if len(missing) == 0 || slices.ContainsFunc(missing, seemsRelabelled) {
 		return false
 	}
 
