@@ -123,6 +123,14 @@ func ServerlessKind(labels map[string]string) string {
 	return ""
 }
 
+// KindWithoutAgent names the kind of a Node that cannot run an agent, by its labels. It is empty for others.
+func KindWithoutAgent(labels map[string]string) string {
+	if labels[corev1.LabelOSStable] == "windows" {
+		return "Windows"
+	}
+	return ServerlessKind(labels)
+}
+
 func isDraining(n *corev1.Node) bool {
 	return n.DeletionTimestamp != nil || slices.ContainsFunc(n.Spec.Taints, func(t corev1.Taint) bool { return t.Key == workload.ScaleDownTaint })
 }

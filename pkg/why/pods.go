@@ -8,6 +8,7 @@ import (
 
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/internal/identity/peerkind"
+	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/endpoint/id"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/policy/explain"
@@ -32,6 +33,15 @@ func (k Pods) find(namespace, name string) *workload.Pod {
 
 // here reports whether the pod runs on this node, or names no node.
 func (k Pods) here(p *workload.Pod) bool { return p.Node == "" || p.Node == k.Node }
+
+// kindWithoutAgent names the kind of a pod's node if that cannot run an agent.
+func (k Pods) kindWithoutAgent(p *workload.Pod) string {
+	n, _, ok := k.Tables.Nodes.Get(k.Tables.DB.ReadTxn(), tables.NodeByName.Query(p.Node))
+	if !ok || k.here(p) {
+		return ""
+	}
+	return objects.KindWithoutAgent(n.Labels)
+}
 
 // identity returns the identity of a pod that uses the network of its node.
 func (k Pods) identity(p *workload.Pod) identity.NumericIdentity {
@@ -102,6 +112,8 @@ func (x Explainer) asPod(out target.End, p *workload.Pod) target.End {
 	if p.HostNetwork {
 		out.Reason = explain.HostNetwork(out.Identity)
 		out.Network = cmp.Or(p.Node, x.Pods.Node, "this node")
+	} else if kind := x.Pods.kindWithoutAgent(p); kind != "" {
+		out.Reason = fmt.Sprintf("the pod runs on the %s node %s, where no agent enforces policies", kind, p.Node)
 	} else if !x.Pods.here(p) {
 		out.JudgedOn = p.Node
 	}

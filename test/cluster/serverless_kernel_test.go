@@ -24,3 +24,22 @@ func TestANodeWithoutAMachineLeavesItsAddressToThePod(t *testing.T) {
 		}
 	}
 }
+
+func TestWhyJudgesNoPolicyOnANodeWithoutAnAgent(t *testing.T) {
+	p := startPair(t, testutils.Kernel(t, tools...))
+	const objects = `{apiVersion: v1, kind: Node, metadata: {name: far, labels: {%s}}}
+---
+{apiVersion: v1, kind: Pod, metadata: {name: far, namespace: t, labels: {pod: far}}, spec: {nodeName: far}, status: {podIPs: [{ip: 10.99.0.7}]}}`
+	p.n1.Write("policy.yaml", policyOf("far", "ingress: [{}]"))
+
+	for label, want := range map[string]string{
+		"kubernetes.io/os: linux":                 "ingress of t/far: deny",
+		"kubernetes.io/os: windows":               "not judged, the pod runs on the Windows node far, where no agent",
+		"type: virtual-kubelet":                   "not judged, the pod runs on the virtual node far, where no agent",
+		"eks.amazonaws.com/compute-type: fargate": "not judged, the pod runs on the Fargate node far, where no agent",
+	} {
+		p.n1.Write("far.yaml", fmt.Sprintf(objects, label))
+		p.InForce(1)
+		assert.Contains(t, weir(t, "--socket", p.n1.Socket(), "why", "t/a", "t/far:80"), want)
+	}
+}

@@ -79,10 +79,10 @@ func (c *cluster) k3sArgs() (all arguments) {
 
 // kindWithoutAgent names the kind of a node that cannot run an agent; empty: it can.
 func kindWithoutAgent(n corev1.Node) string {
-	if cmp.Or(n.Labels[corev1.LabelOSStable], n.Status.NodeInfo.OperatingSystem) == "windows" {
+	if n.Status.NodeInfo.OperatingSystem == "windows" {
 		return "Windows"
 	}
-	return converted.ServerlessKind(n.Labels)
+	return converted.KindWithoutAgent(n.Labels)
 }
 
 func (c *cluster) checkNodes() {
