@@ -61,7 +61,7 @@ func (n *nodeCommand) askAllNodes(ctx context.Context) ([]*nodeAnswer, error) {
 	if err != nil {
 		return nil, err
 	}
-	nodes, err := n.live.nodeNames(ctx, kube, pods)
+	nodes, err := n.live.nodesToAsk(ctx, kube, pods)
 	if err != nil {
 		return nil, err
 	}
@@ -73,12 +73,12 @@ func (n *nodeCommand) askAllNodes(ctx context.Context) ([]*nodeAnswer, error) {
 	var calls errgroup.Group
 	calls.SetLimit(livecluster.ExecsAtOnce)
 	for _, node := range nodes {
-		answer := &nodeAnswer{Node: node}
+		answer := &nodeAnswer{Node: node.Name}
 		answers = append(answers, answer)
 		calls.Go(func() error {
 			ctx, cancel := context.WithCancel(ctx)
 			defer cancel()
-			answer.record(ctx, newRemoteAgent(ctx, kube, pods, node), n.args)
+			answer.record(ctx, newRemoteAgent(ctx, kube, pods, node.Name), n.args)
 			return ctx.Err()
 		})
 	}

@@ -15,10 +15,14 @@ import (
 	"github.com/weirnet/weir/cli/internal/kubeclient"
 	"github.com/weirnet/weir/cli/internal/livecluster"
 	"github.com/weirnet/weir/cli/remote"
+	"github.com/weirnet/weir/pkg/spell"
 	"github.com/weirnet/weir/pkg/wait"
 )
 
-const liveStatusPoll = 2 * time.Second
+const (
+	liveStatusPoll = 2 * time.Second
+	silentNodeWait = 5 * time.Second // for the agent of a node whose kubelet has stopped reporting
+)
 
 // awaitStatuses asks once, or until all agents are ready or the time is over.
 func (l *liveCluster) awaitStatuses(ctx context.Context, limit time.Duration) ([]remote.NodeStatus, error) {
@@ -39,18 +43,18 @@ func (l *liveCluster) statuses(ctx context.Context) ([]remote.NodeStatus, error)
 		return nil, err
 	}
 
-	names, unlisted := l.nodeNames(ctx, kube, pods)
-	if len(names) == 0 {
+	asked, unlisted := l.nodesToAsk(ctx, kube, pods)
+	if len(asked) == 0 {
 		return nil, cmp.Or(err, unlisted)
 	}
 
-	nodes := make([]remote.NodeStatus, len(names))
+	nodes := make([]remote.NodeStatus, len(asked))
 	var calls errgroup.Group
 	calls.SetLimit(livecluster.ExecsAtOnce)
-	for i, name := range names {
+	for i, node := range asked {
 		calls.Go(func() error {
-			status, err := agentStatus(ctx, kube, pods, name)
-			nodes[i] = remote.NodeStatus{Node: name, Status: status}
+			status, err := agentStatus(ctx, kube, pods, node)
+			nodes[i] = remote.NodeStatus{Node: node.Name, Status: status}
 			if err != nil {
 				nodes[i].Problem = printable(err.Error())
 			}
@@ -90,24 +94,46 @@ func (l *liveCluster) noteEngineBesideSwitch(ctx context.Context, nodes []remote
 	}
 }
 
-// nodeNames returns all nodes, or only those with an agent if the user may not list nodes.
-func (l *liveCluster) nodeNames(ctx context.Context, kube *kubeclient.Client, pods kubeclient.Installation) ([]string, error) {
-	names, err := kube.Nodes(ctx)
+// nodesToAsk returns the nodes that should have an agent, or only those that have one if the user may not list nodes.
+func (l *liveCluster) nodesToAsk(ctx context.Context, kube *kubeclient.Client, pods kubeclient.Installation) (asked []kubeclient.Node, err error) {
+	all, err := kube.Nodes(ctx)
 	switch {
 	case kubeclient.IsForbidden(err) && len(pods.Agents) > 0:
 		l.command.PrintErrln("warning: nodes without an agent are not shown:", err)
-		return slices.Sorted(maps.Keys(pods.Agents)), nil
+		for _, name := range slices.Sorted(maps.Keys(pods.Agents)) {
+			asked = append(asked, kubeclient.Node{Name: name})
+		}
+		return asked, nil
 	case err != nil:
 		return nil, err
 	}
-	return names, nil
+
+	var unprotected []string
+	for _, n := range all {
+		if _, hasAgent := pods.Agents[n.Name]; n.CannotRunAgent && !hasAgent {
+			unprotected = append(unprotected, n.Name)
+		} else {
+			asked = append(asked, n)
+		}
+	}
+	if len(unprotected) > 0 {
+		l.command.PrintErrln("warning: no policy is enforced on nodes that cannot run an agent:", spell.FirstFew(unprotected, 3))
+	}
+	return asked, nil
 }
 
 // agentStatus runs a command that all releases have.
-func agentStatus(ctx context.Context, kube *kubeclient.Client, pods kubeclient.Installation, node string) (*gen.Status, error) {
-	pod, err := pods.Agent(node)
+func agentStatus(ctx context.Context, kube *kubeclient.Client, pods kubeclient.Installation, node kubeclient.Node) (*gen.Status, error) {
+	pod, err := pods.Agent(node.Name)
 	if err != nil {
 		return nil, err
+	}
+
+	if node.IsSilent {
+		var cancel context.CancelFunc
+		cause := fmt.Errorf("no answer, and the node's kubelet has stopped reporting; see kubectl describe node %s", node.Name)
+		ctx, cancel = context.WithTimeoutCause(ctx, min(silentNodeWait, kube.Timeout()), cause)
+		defer cancel()
 	}
 
 	text, err := kube.Run(ctx, pod, "status", "--output=json")

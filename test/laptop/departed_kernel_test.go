@@ -135,8 +135,12 @@ func (f *keptFleet) nodesDepart(t *testing.T) {
 	f.kubelet.Sockets.Delete("weir-dead")
 	f.run(t, 2, wholeHistory, "node dead: its record ends at .* does not answer")
 	assert.Equal(t, before, f.run(t, 0, suggestion))
+	f.run(t, 2, "weir flows denied --live", "the denials of node dead are missing")
 
-	f.leave(t, "dead")
+	// The pod of an agent outlasts its Node.
+	f.run(t, 0, "kubectl delete node dead")
+	assert.NotContains(t, f.run(t, 0, "weir flows denied --live"), "does not answer")
+
 	f.leave(t, "brief")
 	f.syncUntil(t, func(all []copies.Object) bool { return !objectNamed(all, "brief").Spec.Left.IsZero() })
 

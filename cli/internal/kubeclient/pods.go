@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/weirnet/weir/internal/objects"
 )
 
 // DefaultNamespace is where the manifest installs Weir.
@@ -19,6 +21,7 @@ const DefaultNamespace = "kube-system"
 const (
 	nameLabel      = "app.kubernetes.io/name"
 	agentContainer = "agent"
+	nodesPath      = "/api/v1/nodes"
 )
 
 // Pod is the pod of an agent or a relay.
@@ -88,7 +91,31 @@ func (c *Client) installations(ctx context.Context, namespace string) ([]Install
 		return nil, right{"list", "pods", namespace}.explain(err)
 	}
 
+	c.dropDepartedAgents(ctx, found)
 	return slices.DeleteFunc(found, func(in Installation) bool { return len(in.Agents) == 0 }), nil
+}
+
+// dropDepartedAgents removes the agents of nodes that have left, whose pods stay for about a minute.
+// If the Nodes cannot be listed, all agents stay.
+func (c *Client) dropDepartedAgents(ctx context.Context, found []Installation) {
+	if len(found) == 0 {
+		return
+	}
+	nodes, err := c.ListMetadata(ctx, nodesPath)
+	if err != nil || len(nodes) == 0 {
+		return
+	}
+
+	isLeaving := map[string]bool{}
+	for _, n := range nodes {
+		isLeaving[n.Name] = n.DeletionTimestamp != nil
+	}
+	for _, in := range found {
+		maps.DeleteFunc(in.Agents, func(node string, agent Pod) bool {
+			leaves, exists := isLeaving[node]
+			return !exists || (leaves && !agent.Ready)
+		})
+	}
 }
 
 func (in *Installation) add(p corev1.Pod) {
@@ -113,14 +140,21 @@ func needsClientCertificate(relay corev1.Container) bool {
 	})
 }
 
-// Nodes returns the names of the nodes that are not being deleted.
-func (c *Client) Nodes(ctx context.Context) (names []string, err error) {
-	err = list(ctx, c, "/api/v1/nodes", "", func(n metav1.PartialObjectMetadata) {
+// Node is a node of the cluster.
+type Node struct {
+	Name           string
+	IsSilent       bool // its kubelet has stopped reporting
+	CannotRunAgent bool
+}
+
+// Nodes returns the nodes that are not being deleted.
+func (c *Client) Nodes(ctx context.Context) (nodes []Node, err error) {
+	err = list(ctx, c, nodesPath, "", func(n corev1.Node) {
 		if n.DeletionTimestamp == nil {
-			names = append(names, n.Name)
+			nodes = append(nodes, Node{Name: n.Name, IsSilent: objects.IsSilent(&n), CannotRunAgent: objects.KindWithoutAgent(n.Labels) != ""})
 		}
 	})
-	return names, right{"list", "nodes", ""}.explain(err)
+	return nodes, right{"list", "nodes", ""}.explain(err)
 }
 
 // Log returns the end of an agent's log; between two starts, that of the last one.
