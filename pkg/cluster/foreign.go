@@ -13,6 +13,7 @@ import (
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/upkeep"
 	"github.com/weirnet/weir/pkg/workload"
+	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
 // ForeignStep replaces Plan and Steps if another plugin connects the nodes. It changes only the
@@ -75,7 +76,7 @@ func (c *Cluster) followForeign(context.Context) (r upkeep.Result, err error) {
 func (c *Cluster) podOutside(txn statedb.ReadTxn, all []*Path) netip.Addr {
 	left := 32
 	for pod := range c.tables.Pods.All(txn) {
-		if pod.HostNetwork || pod.Ended() || len(pod.IPs) == 0 {
+		if pod.HostNetwork || pod.Ended() || len(pod.IPs) == 0 || c.hasLostNode(txn, pod) {
 			continue
 		}
 		if !slices.ContainsFunc(all, func(p *Path) bool { return p.Prefix.Contains(pod.IPs[0]) }) {
@@ -87,6 +88,12 @@ func (c *Cluster) podOutside(txn statedb.ReadTxn, all []*Path) netip.Addr {
 		}
 	}
 	return netip.Addr{}
+}
+
+// hasLostNode reports whether a pod's Node is deleted. Kubernetes deletes such pods about a minute later.
+func (c *Cluster) hasLostNode(txn statedb.ReadTxn, pod *workload.Pod) bool {
+	_, _, exists := c.tables.Nodes.Get(txn, tables.NodeByName.Query(pod.Node))
+	return pod.Node != "" && !exists
 }
 
 // foreignIdentities gives the pod prefixes the identity unknown-pod. A node may send from the first
