@@ -6,15 +6,18 @@
 //
 // # Neighbours
 //
-// pkg/hubble/cell gives it each flow. It sets warnings in pkg/health.
+// pkg/hubble/cell gives it each flow. It follows the table of pods, and sets warnings in pkg/health.
 //
 // # Rules
 //
 //   - Each reason has a line in the table of reasons.go.
 //   - A burst raises no warning, however large it is. A minute without drops ends a warning.
 //   - A sender outside raises none, unless it uses a Service or knows the addresses of pods.
+//   - Packets to the former address of a pod raise none, until somebody sends from it again. Clients may
+//     call such an address for ever, as after the reboot of a node.
 //
 // # After a restart
 //
-// Nothing is kept. If the drops go on, the warning comes again.
+// Nothing is kept. If the drops go on, the warning comes again. Packets to an address that a pod
+// gave up before the start count, because the agent cannot tell it from that of an unknown pod.
 package drops

@@ -62,20 +62,28 @@ type Watcher struct {
 
 	mu      sync.Mutex
 	streaks map[streakKey]*streak
+	vacated map[netip.Addr]vacancy
 }
 
 // New returns a Watcher that finds the owners of addresses with lookup.
 func New(lookup func(netip.Addr) ipcache.Entry) *Watcher {
-	return &Watcher{lookup: lookup, streaks: map[streakKey]*streak{}}
+	return &Watcher{lookup: lookup, streaks: map[streakKey]*streak{}, vacated: map[netip.Addr]vacancy{}}
 }
 
 // Observe takes note of a flow of any type.
 func (w *Watcher) Observe(f *flow.Flow) {
+	if f.HasPeers() && f.Source.Identity.IsUnknownPod() {
+		w.noteUnknownSender(f.Source.Addr)
+	}
 	if f.Type != flow.Drop || !w.counts(f) {
 		return
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.callsFormerPod(f) {
+		return
+	}
 
 	key := streakKey{f.Reason, f.Source.Addr, f.Destination.Addr}
 	byPair := classes[f.Reason] == transient || classes[f.Reason] == withData
@@ -116,6 +124,7 @@ func (w *Watcher) warnings(now time.Time) []health.Warning {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	maps.DeleteFunc(w.streaks, func(_ streakKey, s *streak) bool { return s.ended(now) })
+	w.forgetVacancies(now)
 
 	byReason := map[drop.Reason]health.Warning{}
 	for k, s := range w.streaks {

@@ -62,6 +62,7 @@ func (c Config) Module() startup.Module {
 			startup.Do("naming the events that have waited", announcePods, startup.Addresses),
 			startup.Loop("naming pods of other nodes", c.followPods),
 			startup.Loop("looking for lasting drops", c.watchDrops),
+			startup.Loop("noting the former addresses of pods", followFormerPods),
 			startup.Loop("recording connections", c.record, startup.Runtime),
 			startup.Loop("exporting flows", func(ctx context.Context, e *export.Exporter) error { e.Run(ctx); return nil }),
 		},
@@ -101,8 +102,11 @@ func newDropWatcher(addresses *ipcache.IPCache) *drops.Watcher { return drops.Ne
 type watched struct {
 	cell.In
 	Drops    *drops.Watcher
+	Rows     *tables.Tables
 	Warnings *health.Registry
 }
+
+func followFormerPods(ctx context.Context, m watched) error { return m.Drops.FollowPods(ctx, m.Rows) }
 
 func (c Config) watchDrops(ctx context.Context, m watched) error {
 	m.Drops.Run(ctx, m.Warnings, c.Tunnel)
