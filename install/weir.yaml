@@ -111,7 +111,8 @@ rules:
 - {verbs: [create, update], apiGroups: [weir.net], resources: [weirclaims]}
 - {verbs: [update], apiGroups: [weir.net], resources: [weirendpointslices]}
 - {verbs: [patch], apiGroups: [weir.net], resources: [weirnodes/status]}
-- {verbs: [list], apiGroups: [""], resources: [nodes, pods]}
+- {verbs: [list, watch], apiGroups: [""], resources: [nodes]}
+- {verbs: [list], apiGroups: [""], resources: [pods]}
 - {verbs: [list], apiGroups: [networking.k8s.io], resources: [servicecidrs]}
 - {verbs: [patch], apiGroups: [cilium.io], resources: [ciliumnetworkpolicies/status, ciliumclusterwidenetworkpolicies/status, ciliumcidrgroups/status]}
 - {verbs: [patch], apiGroups: [policy.networking.k8s.io], resources: [clusternetworkpolicies/status, adminnetworkpolicies/status, baselineadminnetworkpolicies/status]}

@@ -74,6 +74,39 @@ func (c cluster) auditBesideCilium() {
 	require.Equal(c, http.StatusNotFound, code)
 }
 
+// closedPolicy lets a policy outgrow the maps without a change of its own, and shrink again.
+func (c cluster) closedPolicy() {
+	const groups = "/apis/cilium.io/v2/ciliumcidrgroups"
+	var blocks []string
+	for i := range 2000 {
+		blocks = append(blocks, fmt.Sprintf("20.0.%d.%d/32", i/100, i%100*2))
+	}
+
+	c.must("POST", groups, "{apiVersion: cilium.io/v2, kind: CiliumCIDRGroup, metadata: {name: list}, spec: {externalCIDRs: [%s]}}", blocks[0])
+	c.must("POST", policies, "{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: large}, "+
+		"spec: {endpointSelector: {}, egress: [{toCIDRSet: [{cidrGroupRef: list}]}]}}")
+	c.await(policies+"/large", `"message":"1/1"`)
+
+	c.must("PATCH", groups+"/list", "spec: {externalCIDRs: [%s]}", strings.Join(blocks, ", "))
+	c.await(policies+"/large", `"reason":"TooLarge","status":"False"`)
+	require.Contains(c, c.must("GET", policies+"/large", ""), "too large for box")
+	require.Contains(c, c.must("GET", policies+"/p", ""), `"message":"1/1"`)
+
+	c.must("PATCH", groups+"/list", "spec: {externalCIDRs: [%s]}", blocks[0])
+	c.await(policies+"/large", `"message":"1/1"`)
+	c.must("DELETE", policies+"/large", "")
+}
+
+func (c cluster) deletedNode() {
+	c.must("POST", nodes, "metadata: {name: dead}")
+	c.must("POST", own+"weirnodes", "{apiVersion: weir.net/v1alpha1, kind: WeirNode, metadata: {name: dead}, spec: {policies: {Audit: 'true'}}}")
+	c.await(policies+"/p", "1/2, not on dead")
+
+	c.must("DELETE", nodes+"/dead", "")
+	c.await(policies+"/p", `"message":"1/1"`)
+	c.must("DELETE", own+"weirnodes/dead", "")
+}
+
 // The steps share an API server and a real agent. Each builds on the last.
 func TestAPolicyIsEnforcedOnlyOutsideAudit(t *testing.T) {
 	env := testutils.Kernel(t, apiserver.Needs("helm")...)
@@ -87,7 +120,7 @@ func TestAPolicyIsEnforcedOnlyOutsideAudit(t *testing.T) {
 		}
 	}
 	c.must("POST", nodes, "metadata: {name: box}")
-	b := box.Start(t, box.Options{BPFRoot: env.BPFRoot, IPv4: "none", IPv6: "none", AgentFlags: []string{"--chained", "--cni-conf-dir=", "--chained-netns-dirs=" + t.TempDir()}})
+	b := box.Start(t, box.Options{BPFRoot: env.BPFRoot, IPv4: "none", IPv6: "none", AgentFlags: []string{"--chained", "--ipcache-entries=1024", "--cni-conf-dir=", "--chained-netns-dirs=" + t.TempDir()}})
 	kubeconfig := c.proxy(string(b.Node()), "weir", "box", nil)
 	c.step("one namespace is enforced once the agent follows the setting", func(c cluster) {
 		c.chainedOperator("chained.enforceNamespaces={default}")
@@ -112,6 +145,15 @@ func TestAPolicyIsEnforcedOnlyOutsideAudit(t *testing.T) {
 		c.await(policies+"/p", "0/1, not on box")
 		c.restart(b, "--policy-enforcement=default")
 		c.await(policies+"/p", `"1/1"`)
+	})
+	c.step("a policy that does not fit the maps is not enforced", func(c cluster) {
+		c.chainedOperator("chained.mode=enforce")
+		c.restart(b, "--chained-mode=enforce")
+		c.closedPolicy()
+	})
+	c.step("a deleted node does not count", func(c cluster) {
+		c.chainedOperator("chained.mode=enforce")
+		c.deletedNode()
 	})
 	c.step("the setting audit counts before the agent follows it", func(c cluster) {
 		c.chainedOperator("")

@@ -27,7 +27,7 @@ func ClearEnforced(ctx context.Context, c *k8s.Client) error {
 // clearEnforced keeps another product's condition of that name.
 func clearEnforced(ctx context.Context, r k8s.Resource[policy], p policy) error {
 	others := slices.DeleteFunc(slices.Clone(p.Status.Conditions), func(c metav1.Condition) bool {
-		return c.Type == "Enforced" && slices.Contains([]string{reasonAllNodes, reasonNodesLag, reasonAudit, reasonRefused}, c.Reason)
+		return c.Type == "Enforced" && slices.Contains([]string{reasonAllNodes, reasonNodesLag, reasonAudit, reasonRefused, reasonTooLarge}, c.Reason)
 	})
 	if len(others) == len(p.Status.Conditions) {
 		return nil

@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/resourceversion"
 
+	"github.com/weirnet/weir/internal/budget"
 	"github.com/weirnet/weir/internal/chained"
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
@@ -30,6 +31,7 @@ const (
 	reasonNodesLag = "NodesLag"
 	reasonAudit    = "Audit"
 	reasonRefused  = "Refused"
+	reasonTooLarge = "TooLarge"
 )
 
 type policy struct {
@@ -40,6 +42,10 @@ type policy struct {
 	Status            struct {
 		Conditions []metav1.Condition `json:"conditions"`
 	} `json:"status"`
+}
+
+type node struct {
+	metav1.ObjectMeta `json:"metadata"`
 }
 
 type followed struct {
@@ -56,6 +62,7 @@ type rollout struct {
 // Enforced keeps the condition Enforced, which counts the nodes that have a policy in force.
 type Enforced struct {
 	nodes    *k8s.Cache[v1alpha1.WeirNode]
+	machines *k8s.Cache[node]
 	kinds    []followed
 	rollouts map[string]*rollout // by UID and generation
 
@@ -65,7 +72,7 @@ type Enforced struct {
 
 // NewEnforced starts the caches in the group.
 func NewEnforced(ctx context.Context, group *sync.WaitGroup, c *k8s.Client, nodes *k8s.Cache[v1alpha1.WeirNode]) *Enforced {
-	e := &Enforced{nodes: nodes}
+	e := &Enforced{nodes: nodes, machines: k8s.At[node](c, "/api/v1/nodes").Cache(ctx, group)}
 	for _, r := range withEnforced(c) {
 		e.kinds = append(e.kinds, followed{r, r.Cache(ctx, group)})
 	}
@@ -90,16 +97,16 @@ func (e *Enforced) AuditExcept(namespaces []string) { e.audit, e.namespaces = tr
 
 // Sync writes the conditions that have changed. Without any WeirNode it removes them.
 func (e *Enforced) Sync(ctx context.Context) error {
-	if !e.nodes.Listed() {
+	if !e.nodes.Listed() || !e.machines.Listed() {
 		return nil
 	}
-	nodes, err := e.nodes.All()
+	nodes, err := e.presentNodes()
 	if err != nil {
 		return err
 	}
 	before, errs := e.rollouts, []error{}
 	e.rollouts = map[string]*rollout{}
-	withdrawn := withdrawnBy(nodes)
+	withdrawn, closedOn := withdrawnBy(nodes), closedBy(nodes)
 	for _, k := range e.kinds {
 		policies, err := k.cache.All()
 		errs = append(errs, k8s.IgnoreRace(err)) // a cluster needs no CRDs
@@ -110,13 +117,13 @@ func (e *Enforced) Sync(ctx context.Context) error {
 			}
 			key := fmt.Sprint(p.UID, p.Generation)
 			// True outlasts a new node, because its agent reads all policies before it connects a pod.
-			staysTrue := p.condition("Enforced") == metav1.ConditionTrue && !e.audits(&p) && !withdrawn(p.scope())
+			staysTrue := p.condition("Enforced") == metav1.ConditionTrue && !e.audits(&p) && !withdrawn(p.scope()) && len(closedOn(&p)) == 0
 			if p.condition("Valid") == "" || staysTrue || e.rollouts[key] != nil {
 				continue
 			}
 			r := cmp.Or(before[key], &rollout{version: p.ResourceVersion})
 			e.rollouts[key] = r
-			c := e.judge(&p, r, nodes)
+			c := e.judge(&p, r, nodes, closedOn(&p))
 			conditions := slices.Clone(p.Status.Conditions)
 			if meta.SetStatusCondition(&conditions, c) && (c.Status == metav1.ConditionTrue || time.Since(r.written) >= progressEvery) {
 				r.written = time.Now()
@@ -128,16 +135,52 @@ func (e *Enforced) Sync(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
+// presentNodes returns the WeirNodes without those of deleted Nodes, which stay for some minutes.
+// If the Nodes cannot be read, it returns all.
+func (e *Enforced) presentNodes() ([]v1alpha1.WeirNode, error) {
+	nodes, err := e.nodes.All()
+	machines, unread := e.machines.All()
+	if unread != nil || len(machines) == 0 {
+		return nodes, err
+	}
+
+	exists := map[string]bool{}
+	for _, m := range machines {
+		exists[m.Name] = true
+	}
+	return slices.DeleteFunc(nodes, func(n v1alpha1.WeirNode) bool { return !exists[n.Name] }), err
+}
+
+// closedBy returns a function that names the nodes which have closed a policy, because it does not fit their maps.
+func closedBy(nodes []v1alpha1.WeirNode) func(*policy) []string {
+	byKey := map[string][]string{}
+	for _, n := range nodes {
+		for key, value := range n.Spec.Policies {
+			if value == budget.Reported {
+				byKey[key] = append(byKey[key], n.Name)
+			}
+		}
+	}
+
+	return func(p *policy) []string {
+		names := slices.Concat(byKey[budget.Key(p.Kind, p.Namespace, p.Name)], byKey[budget.Key(p.Kind, p.Namespace, "")])
+		slices.Sort(names)
+		return names
+	}
+}
+
 // audits reports whether the settings leave some pods in the policy's reach in audit.
 func (e *Enforced) audits(p *policy) bool {
 	return e.audit && (p.Namespace == "" || !slices.Contains(e.namespaces, p.Namespace))
 }
 
-func (e *Enforced) judge(p *policy, r *rollout, nodes []v1alpha1.WeirNode) metav1.Condition {
+func (e *Enforced) judge(p *policy, r *rollout, nodes []v1alpha1.WeirNode, closedOn []string) metav1.Condition {
 	c := metav1.Condition{Type: "Enforced", Status: metav1.ConditionFalse}
 	switch {
 	case p.condition("Valid") != metav1.ConditionTrue:
 		c.Reason, c.Message = reasonRefused, "refused"
+	case !e.audits(p) && len(closedOn) > 0:
+		c.Reason, c.Message = reasonTooLarge, "too large for "+spell.FirstFew(closedOn, 3)
 	case !e.audits(p):
 		c = r.progress(p.scope(), nodes)
 	case p.Namespace == "" && len(e.namespaces) > 0:

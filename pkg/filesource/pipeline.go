@@ -112,6 +112,16 @@ func (s *Source) Versions() map[string]string {
 	return s.pipeline.Load().Versions()
 }
 
+// ClosedPolicies returns the entries of a WeirNode's spec.policies for the policies that do not fit the maps.
+func (s *Source) ClosedPolicies() map[string]string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.store == nil {
+		return nil
+	}
+	return s.pipeline.Load().ClosedPolicies()
+}
+
 // Services returns the Services and Ingresses in force, by namespace/name. The caller must
 // not change them.
 func (s *Source) Services() (map[string]*workload.Service, map[string]*workload.Ingress) {

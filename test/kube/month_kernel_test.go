@@ -375,11 +375,11 @@ func (m *month) isolateWiki() {
 	m.awaitAnswers(time.Now(), wikiClients...)
 }
 
-// awaitPolicies waits until both nodes enforce the applied policies. The condition Enforced counts a deleted node for five more minutes.
+// awaitPolicies waits until both nodes enforce the applied policies.
 func (m *month) awaitPolicies() {
 	m.eventually(`states=$(kubectl get ciliumnetworkpolicies -A -o 'jsonpath={range .items[*]}{.metadata.generation}` +
 		`{range .status.conditions[?(@.type=="Enforced")]} {.observedGeneration} {.status} {.message}{end}{"\n"}{end}')
-		! grep -vE '^([0-9]+) \1 (True .*|False 2/3, not on node2)$' <<<"$states"`)
+		! grep -vE '^([0-9]+) \1 True .*$' <<<"$states"`)
 }
 
 // unwantedDatabaseCalls pass while the namespace has only one policy. They are not tried then, because they would get rules.

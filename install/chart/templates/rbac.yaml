@@ -61,7 +61,8 @@ rules:
 - {verbs: [create, update], apiGroups: [weir.net], resources: [weirclaims]}
 - {verbs: [update], apiGroups: [weir.net], resources: [weirendpointslices]}
 - {verbs: [patch], apiGroups: [weir.net], resources: [weirnodes/status]}
-- {verbs: [list], apiGroups: [""], resources: [nodes, pods]}
+- {verbs: [list, watch], apiGroups: [""], resources: [nodes]}
+- {verbs: [list], apiGroups: [""], resources: [pods]}
 - {verbs: [list], apiGroups: [networking.k8s.io], resources: [servicecidrs]}
 {{- range $group, $kinds := omit $policies "networking.k8s.io" }}
 - {verbs: [patch], apiGroups: [{{ $group }}], resources: [{{ join "/status, " $kinds }}/status]}

@@ -111,6 +111,9 @@ func (c Config) announce(ctx context.Context, m announced) error {
 		if version := enforced[policyapi.KindClusterwide]; version != "" && m.Host.Enforces() {
 			all[v1alpha1.HostPolicies] = version
 		}
+		if len(all) > 0 { // a report without any version would withdraw all policies
+			maps.Copy(all, m.Source.ClosedPolicies())
+		}
 		return all
 	}, m.Warnings)
 }
