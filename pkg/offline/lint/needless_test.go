@@ -1,6 +1,7 @@
 package lint
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -95,6 +96,20 @@ func TestN61APeerThatAnotherStandsForIsFound(t *testing.T) {
 			require.Equal(t, tt.field, found[0].Field)
 		})
 	}
+}
+
+func TestTheOverlapsOfAPublishedListAreOneFinding(t *testing.T) {
+	peers := []string{"{podSelector: {}}", "{podSelector: {matchLabels: {app: web}}}", "{ipBlock: {cidr: 198.18.0.0/16}}"}
+	for i := range 200 {
+		peers = append(peers, fmt.Sprintf("{ipBlock: {cidr: 198.18.%d.0/24}}", i))
+	}
+
+	found := check(t, shop(), from(strings.Join(peers, ", ")))
+	require.Len(t, found, 2)
+	require.ElementsMatch(t, []string{"spec.ingress[0].from[1]", "spec.ingress[0].from[3]"}, []string{found[0].Field, found[1].Field})
+	require.Contains(t, found[0].Reason+found[1].Reason, "more than 10 CIDRs")
+
+	require.Len(t, check(t, shop(), from(strings.Join(peers[2:13], ", "))), 10, "a few are named one by one")
 }
 
 func TestN61BitsBehindTheLengthOfABlockAreTold(t *testing.T) {

@@ -27,6 +27,7 @@ func (l *linter) redundant(p part) {
 				byPrefix[peer.CIDR.Prefix] = append(byPrefix[peer.CIDR.Prefix], i)
 			}
 		}
+		var blocks []overlap
 		for i := range r.Peers {
 			if paths[i] == p.rulePath(r) || written[paths[i]] > 1 {
 				continue
@@ -35,9 +36,31 @@ func (l *linter) redundant(p part) {
 			if j < 0 || paths[j] == p.rulePath(r) || written[paths[j]] > 1 || l.reported(p, paths[i]) {
 				continue
 			}
-			l.report(p, RedundantPeer, paths[i], "remove this peer; if the rule should match fewer peers, remove "+paths[j],
-				"%s already covers everything that this peer covers, so this peer adds nothing", paths[j])
+			if r.Peers[i].CIDR != nil {
+				blocks = append(blocks, overlap{paths[i], paths[j]})
+			} else {
+				l.reportOverlaps(p, overlap{paths[i], paths[j]})
+			}
 		}
+		l.reportOverlaps(p, blocks...)
+	}
+}
+
+// overlap holds the fields of a peer and of one that covers it.
+type overlap struct{ inner, outer string }
+
+// reportOverlaps reports each peer, or only the first of many CIDRs, because published lists overlap by the thousand.
+func (l *linter) reportOverlaps(p part, all ...overlap) {
+	const few = 10
+
+	if len(all) > few {
+		l.report(p, RedundantPeer, all[0].inner, "remove them, or accept a generated list with the annotation "+IgnoreAnnotation+": "+RedundantPeer.ID,
+			"more than %d CIDRs of this rule lie inside others of it, such as this one inside %s", few, all[0].outer)
+		return
+	}
+	for _, o := range all {
+		l.report(p, RedundantPeer, o.inner, "remove this peer; if the rule should match fewer peers, remove "+o.outer,
+			"%s already covers everything that this peer covers, so this peer adds nothing", o.outer)
 	}
 }
 
