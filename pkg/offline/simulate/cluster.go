@@ -29,6 +29,7 @@ type Cluster struct {
 	hostPods    map[string][]End // ends of nodes, by the name of a pod in their network
 	policies    map[string]*policy.SelectorPolicy
 	subjects    *subjects
+	lists       policy.Lists
 	selected    bool // see selectPeers
 	judgesNodes bool // there are host policies
 	allPods     bool // see indexAllPods
@@ -52,6 +53,7 @@ func New(w World, n *Numbers) (*Cluster, error) {
 		possible: map[string][]*types.Policy{}, subjects: newSubjects(w.Policies), rules: make(map[string]types.RuleID, 4*len(w.Policies)),
 	}
 	c.gateways = newGateways(w)
+	c.lists = longLists(w.Policies)
 	c.nameSelectors = types.NameSelectors(w.Policies)
 	c.judgesNodes = slices.ContainsFunc(w.Policies, func(p *types.Policy) bool { return p.Nodes })
 	ids := identity.ReservedIdentities()
@@ -95,6 +97,19 @@ func New(w World, n *Numbers) (*Cluster, error) {
 		}
 	}
 	return c, nil
+}
+
+// longLists prepares the policies that have a long list of peers, so that an address is not compared with each block.
+func longLists(policies []*types.Policy) policy.Lists {
+	const long = 256
+
+	var names policy.Names
+	for _, p := range policies {
+		if slices.ContainsFunc(p.Rules, func(r types.Rule) bool { return len(r.Peers) >= long }) {
+			names.Count(p, 1)
+		}
+	}
+	return names.Lists()
 }
 
 // add makes an end per address.
@@ -200,7 +215,7 @@ func (c *Cluster) Policy(e End) *policy.SelectorPolicy {
 		if !e.Pod {
 			subject = policy.Subject{Identity: identity.ReservedHost, Labels: e.Subject}
 		}
-		sp = policy.Resolve(subject, c.subjects.of(subject.Labels), c.world.Mode, c.number)
+		sp = policy.Resolve(subject, c.subjects.of(subject.Labels), c.world.Mode, c.number).WithLists(c.lists)
 		c.policies[e.Name] = sp
 	}
 	return sp

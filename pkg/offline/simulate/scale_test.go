@@ -2,6 +2,7 @@ package simulate
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"testing"
 
@@ -159,4 +160,36 @@ func TestADifferenceAsksOnlyWhereItMayBe(t *testing.T) {
 	require.Equal(t, 200, d.NotAsked)
 	require.Equal(t, []string{"[world] [ns-3/4] all ports  allow"}, changeLines(d), "the outside is always compared")
 	require.False(t, Difference{NotAsked: 1}.Empty(), "pairs that were not compared may differ")
+}
+
+// blocklisted returns a cluster whose pods accept everybody but 1,000 addresses, and the first of these.
+func blocklisted(t *testing.T) (*Cluster, netip.Addr) {
+	first := netip.MustParseAddr("198.18.0.0")
+	p := &types.Policy{Resource: types.Resource{Kind: "P", Name: "blocklist"}}
+	deny := types.Rule{Ref: types.RuleRef{Resource: p.Resource, Section: "ingressDeny"}, Verdict: types.Deny}
+	for a := first; len(deny.Peers) < 1000; a = a.Next().Next() {
+		deny.Peers = append(deny.Peers, types.Peer{CIDR: &types.CIDRPeer{Prefix: netip.PrefixFrom(a, 32)}})
+	}
+	p.Rules = []types.Rule{deny}
+
+	s := town(1)
+	s.Policies = []*types.Policy{p}
+	return build(t, s), first
+}
+
+func TestAnAddressIsNotComparedWithEachBlockOfALongList(t *testing.T) {
+	c, listed := blocklisted(t)
+	ends, _ := c.Ends("ns-0/0")
+	sp := c.Policy(ends[0])
+
+	peers := 0
+	for range sp.FollowedPeers() {
+		peers++
+	}
+	require.Less(t, peers, 10)
+
+	for a, want := range map[netip.Addr]types.Verdict{listed: types.Deny, listed.Next(): types.Allow} {
+		from := c.End(a)
+		require.Equal(t, want, sp.Matching(c.Index, types.Ingress, from.Identity, from.Prefix, wtypes.ProtoTCP, 80)[0].Entry.Verdict, a)
+	}
 }

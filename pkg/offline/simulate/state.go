@@ -53,6 +53,11 @@ func (c *Cluster) selectPeers() {
 			peers = append(peers, p.Rules[i].Peers...)
 		}
 	}
+	if len(c.lists) > 0 { // a list is matched against all prefixes
+		for _, family := range Everywhere() {
+			peers = append(peers, types.Peer{CIDR: &types.CIDRPeer{Prefix: family, Pods: true}})
+		}
+	}
 	c.Index, _ = c.Index.Apply(policy.Events{Select: peers})
 }
 
