@@ -89,6 +89,17 @@ func (a Answer) For(names []string) Explained {
 // maxListed is the number of connections of a part that Summary lists.
 const maxListed = 10
 
+// ShortList leaves out the middle of a long line that lists items with commas, such as the CIDRs of a blocklist.
+func ShortList(line string) string {
+	const longest, first = 300, 3
+
+	items := strings.Split(line, ", ")
+	if len(line) <= longest || len(items) <= 2*first {
+		return line
+	}
+	return strings.Join(items[:first], ", ") + ", ..., " + items[len(items)-1] + " (-o json has the whole list)"
+}
+
 // Summary prints the question with the verdict of the whole, the connections of each part, and then the explanations.
 // If one explanation answers the question in the same words, as for a DNS name, it prints only that.
 func Summary(question, verdict string, parts []Explained, notes []string) string {
@@ -108,7 +119,7 @@ func Summary(question, verdict string, parts []Explained, notes []string) string
 	fmt.Fprintf(&b, "%s: %s\n", question, verdict)
 	for _, p := range parts {
 		for _, name := range p.Names[:min(len(p.Names), maxListed)] {
-			fmt.Fprintf(&b, "  %-*s  %s\n", width, p.Verdict, name)
+			fmt.Fprintf(&b, "  %-*s  %s\n", width, p.Verdict, ShortList(name))
 		}
 		if more := len(p.Names) - maxListed; more > 0 {
 			fmt.Fprintf(&b, "  %-*s  and %d more, which -o json lists\n", width, p.Verdict, more)

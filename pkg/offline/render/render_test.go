@@ -46,6 +46,19 @@ world    .             I/.           -
 	require.Regexp(t, `^TO\\FROM +world\nn+:80/TCP  \.\nn+:53/UDP  I/\.\n`, written(t, Text, wide))
 }
 
+func TestTheLegendShortensLongListsOfBlocksButNotOfPods(t *testing.T) {
+	blocks := slices.Repeat([]string{"198.18.0.0/24"}, 1000)
+	pods := append(slices.Repeat([]string{"shop/web"}, 1000), "shop/last")
+	lines := Legend([]simulate.Table{{Groups: []simulate.Group{
+		{Name: "198.18.0.0/24+999", Members: blocks, HasBlocks: true},
+		{Name: "shop/web+1000", Members: pods},
+	}}})
+
+	require.Less(t, len(lines[1]), 400)
+	require.Contains(t, lines[1], "-o json")
+	require.Contains(t, lines[2], "shop/last")
+}
+
 func TestAGraphHasArrowsOnlyForAllowedConnections(t *testing.T) {
 	require.Equal(t, []string{`"world" -> "a" [label="80/TCP\n53/UDP (IPv6)"]`}, regexp.MustCompile(`".* -> .*`).FindAllString(written(t, Dot, sample("a")), -1))
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/weirnet/weir/internal/why/whytext"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 )
 
@@ -49,17 +50,21 @@ func groupMembers(g simulate.Group) string {
 	return g.Name + " stands for " + strings.Join(g.Members, ", ")
 }
 
-// groupInWords is groupMembers for people, which does not repeat the name of a block.
+// groupInWords is groupMembers for people, which does not repeat the name of a block, and shortens long lists of blocks.
 func groupInWords(g simulate.Group) string {
-	if len(g.Except) == 0 {
-		return groupMembers(g)
+	text := groupMembers(g)
+	if len(g.Except) > 0 {
+		var holes []string
+		for _, prefix := range g.Except {
+			holes = append(holes, prefix.String())
+		}
+		text = g.Name + " does not include " + strings.Join(holes, ", ")
 	}
 
-	var holes []string
-	for _, prefix := range g.Except {
-		holes = append(holes, prefix.String())
+	if g.HasBlocks {
+		return whytext.ShortList(text)
 	}
-	return g.Name + " does not include " + strings.Join(holes, ", ")
+	return text
 }
 
 // legend returns the sentences that explain the names and the split cells of tables.

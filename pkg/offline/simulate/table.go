@@ -61,6 +61,8 @@ type Group struct {
 	Members []string `json:"members"`
 	// Except holds the holes of a group that is one block of addresses.
 	Except []netip.Prefix `json:"-"`
+	// HasBlocks says that the members are blocks of addresses.
+	HasBlocks bool `json:"-"`
 }
 
 // maxCells is the most cells of a table.
@@ -215,7 +217,7 @@ func (t *tabulator) legend(shown []*group) []Group {
 		for _, r := range regions {
 			members = append(members, regionName(r))
 		}
-		group := Group{Name: name, Members: members}
+		group := Group{Name: name, Members: members, HasBlocks: len(regions) > 0}
 		if len(members) == 1 && len(regions) == 1 && regions[0].Prefix.String() == name {
 			group.Except = regions[0].Except
 		}
