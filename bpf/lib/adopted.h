@@ -43,15 +43,24 @@ OUT_OF_LINE int show_ends(struct packet *p, const struct lb_addr *client, const 
 	return 0;
 }
 
-/* Undoes show_real_ends, and returns result. */
+/* Undoes show_real_ends, and returns result. A denied packet keeps its real ends, because its
+ * event must name those that a rule has to allow. Only the row of a proxied flow needs the others. */
 OUT_OF_LINE int show_key_ends(struct packet *p, const union ct_key *key, const struct judgement *j, int result)
 {
 	struct lb_flow_key seen = {};
 
-	if (p && p->translated) {
-		read_key_ends(&seen, p, key, j);
-		show_ends(p, &seen.client, &seen.peer);
-	}
+	if (!p || !p->translated)
+		return result;
+#ifdef ENABLE_L7
+	if (result < 0 && p->leg == LEG_DIRECT)
+		return result;
+#else
+	if (result < 0)
+		return result;
+#endif
+
+	read_key_ends(&seen, p, key, j);
+	show_ends(p, &seen.client, &seen.peer);
 	return result;
 }
 

@@ -160,6 +160,17 @@ func TestAdoptedConnectionsGoOnUnlessEnforcementDeniesThem(t *testing.T) {
 	for _, s := range web {
 		require.ErrorIs(t, s.exchange(), syscall.ECONNRESET)
 	}
+
+	// A rule for the Service's port would mend nothing.
+	var denials []string
+	n.Eventually("the denials are recorded", func() bool {
+		_, lines := n.History(t)
+		denials = slices.DeleteFunc(lines, func(line string) bool { return !strings.Contains(line, " denied") })
+		return slices.ContainsFunc(denials, func(line string) bool { return strings.HasPrefix(line, "shop/server > world") })
+	})
+	for _, line := range denials {
+		require.Contains(t, line, ":8080 ", "a denial names the backend's port")
+	}
 }
 
 // warningAbout returns the text of a warning about a pod; empty: there is none.
