@@ -136,6 +136,9 @@ func unlistedDenials(open recording.OpenDenials) (lines []string) {
 	if open.Unknown > 0 { // a short Job may end before other nodes know it
 		lines = append(lines, "not listed: "+spell.Count(open.Unknown, "denial")+" of a pod that the server's node did not know; see weir flows history")
 	}
+	if open.Engine != "" {
+		lines = append(lines, "not listed: what "+open.Engine+" blocks of the calls from other nodes and from outside; see weir why")
+	}
 	if len(open.Audited) > 0 {
 		lines = append(lines, "not listed: what audit mode lets through in "+spell.FirstFew(open.Audited, 5)+"; see weir check enforcement")
 	}

@@ -55,7 +55,12 @@ func (a *app) status() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			live.noteEngineBesideSwitch(c.Context(), nodes)
+
+			engine, _ := live.cluster().Engine(c.Context()) // only the API server knows it; after an error, there may be one
+			noteEngineBesideSwitch(engine, nodes)
+			if engine.Name != "" {
+				defer c.PrintErrf("note: the status leaves out what only %s blocks; see weir flows denied --live\n", engine.Name)
+			}
 			return a.showStatusOfNodes(nodes, all)
 		}}
 	c.Flags().BoolVar(&allNodes, "all-nodes", false, "ask the agents of all nodes, as --live does")

@@ -15,6 +15,7 @@ import (
 	"github.com/weirnet/weir/cli/internal/kubeclient"
 	"github.com/weirnet/weir/cli/internal/livecluster"
 	"github.com/weirnet/weir/cli/remote"
+	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/spell"
 	"github.com/weirnet/weir/pkg/wait"
 )
@@ -65,22 +66,7 @@ func (l *liveCluster) statuses(ctx context.Context) ([]remote.NodeStatus, error)
 }
 
 // noteEngineBesideSwitch adds the plugin that the emergency switch does not stop to the agents' warnings of it.
-// Only the API server knows that plugin.
-func (l *liveCluster) noteEngineBesideSwitch(ctx context.Context, nodes []remote.NodeStatus) {
-	var warnings []*gen.Component
-	for _, n := range nodes {
-		if n.Status == nil {
-			continue
-		}
-		if i := slices.IndexFunc(n.Status.Components, func(c gen.Component) bool { return c.Name == "allow-all" }); i >= 0 {
-			warnings = append(warnings, &n.Status.Components[i])
-		}
-	}
-	if warnings == nil {
-		return
-	}
-
-	engine, _ := l.cluster().Engine(ctx) // after an error, there may be one
+func noteEngineBesideSwitch(engine otherengine.Engine, nodes []remote.NodeStatus) {
 	if engine.IsAbsent {
 		return
 	}
@@ -89,8 +75,13 @@ func (l *liveCluster) noteEngineBesideSwitch(ctx context.Context, nodes []remote
 	if engine.Name != "" {
 		note = "; " + engine.Name + " still enforces NetworkPolicies"
 	}
-	for _, w := range warnings {
-		w.Message += note
+	for _, n := range nodes {
+		if n.Status == nil {
+			continue
+		}
+		if i := slices.IndexFunc(n.Status.Components, func(c gen.Component) bool { return c.Name == "allow-all" }); i >= 0 {
+			n.Status.Components[i].Message += note
+		}
 	}
 }
 

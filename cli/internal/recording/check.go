@@ -160,7 +160,7 @@ func runOnAllNodes(check *staged.Check, engine secondEngine) (staged.Result, err
 	result, err := check.Run()
 	result.Denied = slices.DeleteFunc(result.Denied, check.Cluster.HasGoneEnd)
 	ofEngine := slices.Concat(
-		warnings.Of(warnings.Unread, engine.warnings()...),
+		warnings.Of(warnings.Unread, engine.warningsAbout(check.Record, check.Namespace)...),
 		warnings.Of(warnings.Blocked, blocked.Warnings(engine.Name, result.Denied)...),
 	)
 	result.Warnings = append(ofEngine.Lines(), result.Warnings...)

@@ -77,6 +77,17 @@ func (e secondEngine) warnings() []string {
 	return []string{"calls that another plugin blocks may count as passed: " + e.unread.Error()}
 }
 
+// warningsAbout adds to warnings the recorded calls that the engine may block now, without a trace.
+func (e secondEngine) warningsAbout(record *history.Record, namespace string) []string {
+	if e.Name == "" || e.unread != nil {
+		return e.warnings()
+	}
+
+	var unseen []string
+	unseen, e.unread = blocked.Unseen(record, e.cluster, namespace)
+	return append(unseen, e.warnings()...)
+}
+
 // correct returns a record in which the calls that the engine blocks are denied.
 func (e secondEngine) correct(record *history.Record) (*history.Record, blocked.Calls, error) {
 	if e.Name == "" || e.unread != nil {

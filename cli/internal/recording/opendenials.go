@@ -52,6 +52,7 @@ type OpenDenials struct {
 	Coverage history.Summary `json:"coverage"`
 
 	Unasked  error    `json:"-"` // names a node whose denials are missing
+	Engine   string   `json:"-"` // another plugin that enforces NetworkPolicies
 	Warnings []string `json:"-"`
 }
 
@@ -80,7 +81,8 @@ func (a Agents) OpenDenials(ctx context.Context, q Query) (OpenDenials, error) {
 			open.Denials[i].Engine = engine.Name
 		}
 	}
-	open.Warnings = engine.warnings()
+	open.Engine = engine.Name
+	open.Warnings = engine.warningsAbout(record, q.Namespace)
 	return open, nil
 }
 

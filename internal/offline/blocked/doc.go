@@ -7,6 +7,8 @@
 // What was seen beats that prediction, because an engine may be installed and yet not work. A call stays passed if it
 // is open, or if its last attempt has arrived from another node.
 //
+// A blocked call from a node or from outside leaves no row at all. Unseen names the earlier ones that may be affected.
+//
 // # Neighbours
 //
 // cli/internal/recording gives it the record and the cluster. Packages denials and suggest ask it for the engine's verdicts.

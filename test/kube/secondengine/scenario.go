@@ -135,6 +135,8 @@ func (s *scenario) checkSuggestion(t *testing.T) {
 
 func (s *scenario) strayIsListed(t *testing.T) {
 	s.await(t, listDenials, `shop/stray\S* -> shop/db`)
+	s.await(t, listDenials, "not listed: what "+s.engine+" blocks of the calls from other nodes")
+	s.await(t, "weir status --live", "the status leaves out what only "+s.engine+" blocks")
 }
 
 func (s *scenario) enforce(t *testing.T) {
