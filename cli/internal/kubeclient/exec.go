@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"time"
 
 	"k8s.io/client-go/tools/remotecommand"
 	"k8s.io/streaming/pkg/httpstream"
@@ -96,6 +97,12 @@ func (c *Client) execIn(ctx context.Context, pod Pod, container string, command 
 	select {
 	case err = <-ended:
 	case <-ctx.Done():
+		err = context.Cause(ctx)
+	}
+
+	// The socket has the same deadline, and may notice it first. Its error would not say what to do.
+	if deadline, ok := ctx.Deadline(); ok && err != nil && !time.Now().Before(deadline) {
+		<-ctx.Done()
 		err = context.Cause(ctx)
 	}
 
