@@ -34,9 +34,9 @@ func TestWhyJudgesNoPolicyOnANodeWithoutAnAgent(t *testing.T) {
 
 	for label, want := range map[string]string{
 		"kubernetes.io/os: linux":                 "ingress of t/far: deny",
-		"kubernetes.io/os: windows":               "not judged, the pod runs on the Windows node far, where no agent",
-		"type: virtual-kubelet":                   "not judged, the pod runs on the virtual node far, where no agent",
-		"eks.amazonaws.com/compute-type: fargate": "not judged, the pod runs on the Fargate node far, where no agent",
+		"kubernetes.io/os: windows":               "not checked, the pod runs on the Windows node far, where no agent",
+		"type: virtual-kubelet":                   "not checked, the pod runs on the virtual node far, where no agent",
+		"eks.amazonaws.com/compute-type: fargate": "not checked, the pod runs on the Fargate node far, where no agent",
 	} {
 		p.n1.Write("far.yaml", fmt.Sprintf(objects, label))
 		p.InForce(1)
