@@ -35,6 +35,8 @@ type Change struct {
 
 	Policy string `json:"-"` // equal on both sides, unlike Place
 	Field  string `json:"-"` // the keys above a rule that lies outside a policy, as in ".values.extraIngress"
+
+	unchanged map[string]bool // the items of lists that the other side has too
 }
 
 // Clause is a rule for one peer and one port, or an isolation. Its fields are those of Change.
@@ -60,7 +62,9 @@ func Join(removed, added []Clause) (changes []Change) {
 	}
 
 	for _, policy := range order {
-		changes = append(changes, joinPolicy(sides[policy][0], sides[policy][1])...)
+		joined := joinPolicy(sides[policy][0], sides[policy][1])
+		noteUnchangedItems(joined)
+		changes = append(changes, joined...)
 	}
 	return changes
 }
@@ -179,7 +183,7 @@ func (c Change) Words(most int) []string {
 		text += " of " + c.Direction
 	}
 	if len(c.Peers) > 0 {
-		text += map[string]string{"ingress": " from", "egress": " to"}[c.Direction] + " " + firstOf(c.Peers, most, " or ")
+		text += map[string]string{"ingress": " from", "egress": " to"}[c.Direction] + " " + firstOf(c.shortPeers(), most, " or ")
 	}
 	if len(c.Ports) > 0 {
 		text += " on " + firstOf(c.Ports, most, ", ")
