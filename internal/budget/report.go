@@ -32,3 +32,8 @@ func Report(closed Objects) map[string]string {
 	}
 	return report
 }
+
+// Names reports whether a Report has a policy.
+func Names(report map[string]string, kind, namespace, name string) bool {
+	return report[Key(kind, namespace, name)] == Reported || report[Key(kind, namespace, "")] == Reported
+}

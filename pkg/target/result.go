@@ -31,6 +31,7 @@ type Answer struct {
 	Via         string          // the frontend that leads to the destination, as "ADDRESS:PORT on NODE"; empty: none
 	Way         string          // for people: what the policies see on that way
 	Doubt       string          // why the verdict is unknown unless an end denies; empty: it is known
+	TooLarge    string          // a policy that denies, and is in force without its CIDRs and DNS names
 }
 
 // Judged reports whether a policy is asked at one of the ends.
@@ -66,6 +67,9 @@ func (a Answer) Outline() whytext.Answer {
 		} else if line != "" {
 			out.Remarks = append(out.Remarks, line)
 		}
+	}
+	if a.TooLarge != "" {
+		out.Notes = append(out.Notes, a.TooLarge+" is too large, so none of its CIDRs and DNS names is allowed, and a deny of CIDRs denies all; see weir status")
 	}
 	return out
 }

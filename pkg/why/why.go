@@ -104,7 +104,10 @@ func (x Explainer) Explain(q Question) (target.Result, error) {
 		}
 		return doubtUnjudged(x.explainFlow(q))
 	}
-	return doubtUnjudged(x.explainWorkloads(q))
+
+	r, err := doubtUnjudged(x.explainWorkloads(q))
+	x.noteClosedPolicies(r)
+	return r, err
 }
 
 // doubtUnjudged keeps a result of which no end was judged from saying "allow". That a node has no host policy

@@ -266,6 +266,10 @@ func TestNoNamespaceFillsTheMapsOfAnother(t *testing.T) {
 		}
 		assert.NoError(t, p.n1.Try(c.Netns, c.Addresses[0], outside.Addresses[0], tcp80), "%s: the author's other policy", large.what)
 		assert.Equal(t, large.fits, p.n1.Try(c.Netns, c.Addresses[1], outside.Addresses[1], tcp80) == nil, large.what)
+		if strings.Contains(large.text, ownHost) {
+			why := weir(t, "--socket", p.n1.Socket(), "why", "tenant/c", "[2001:db8::10]:80")
+			assert.Equal(t, !large.fits, strings.Contains(why, "tenant/large is too large"), "%s: %s", large.what, why)
+		}
 
 		for _, b := range p.Boxes {
 			texts := warnings(t, b)
