@@ -11,9 +11,10 @@ type Kind int
 
 // The kinds.
 const (
-	Unsupported    Kind = iota + 1 // a form that is valid in Calico, and that Weir cannot judge
-	MissingService                 // a rule refers to a Service that the input lacks
-	Excludable                     // a file that cannot be read, and whose LastResort is to exclude it
+	Unsupported      Kind = iota + 1 // a form that is valid in Calico, and that Weir cannot judge
+	MissingService                   // a rule refers to a Service that the input lacks
+	Excludable                       // a file that cannot be read, and whose LastResort is to exclude it
+	MissingBlocklist                 // a deny rule refers to a CIDR group that the input lacks
 )
 
 // Parts is a problem before it becomes a sentence.

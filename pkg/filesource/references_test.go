@@ -12,6 +12,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/types"
 )
@@ -250,4 +251,20 @@ func TestAPeersBackendsDoNotWidenToServices(t *testing.T) {
 	put(t, dir, "a.yaml", strings.Join([]string{service, slice, ofPeer, egressTo("s", "toServices: [{k8sService: {serviceName: pay, namespace: shop}}]")}, "---\n"))
 	scan(t, s)
 	wantPeers(t, repo, "s", "203.0.113.10/32", "203.0.113.11/32")
+}
+
+func TestADenyRuleThatHasLostItsGroupBreaksEnforcement(t *testing.T) {
+	allow := egressTo("list", "toCIDRSet: [{cidrGroupRef: gone}]")
+	deny := strings.Replace(allow, "egress:", "egressDeny:", 1)
+
+	for text, wantsBreak := range map[string]bool{allow: false, deny: true} {
+		s, _, _, dir := newSource(t)
+		put(t, dir, "a.yaml", text)
+		scan(t, s)
+
+		warnings := s.cfg.Warnings.List()
+		if len(warnings) != 1 || warnings[0].Code != codeNames || (warnings[0].Breaks == health.BreaksEnforcement) != wantsBreak {
+			t.Errorf("warnings of %s: %+v", text, warnings)
+		}
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/internal/ingest"
 	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/health"
@@ -139,7 +140,11 @@ func (s *Source) tell() {
 		}
 	}
 	for _, file := range slices.Sorted(maps.Keys(odd)) {
-		names = append(names, health.Warning{Subject: file, Text: objects.Summary(odd[file]), Next: "add the missing object, or remove the reference to it; for details: " + s.inspect("lint", file)})
+		w := health.Warning{Subject: file, Text: objects.Summary(odd[file]), Next: "add the missing object, or remove the reference to it; for details: " + s.inspect("lint", file)}
+		if slices.ContainsFunc(odd[file], func(p source.Problem) bool { return p.Parts.Kind == diagnosis.MissingBlocklist }) {
+			w.Breaks = health.BreaksEnforcement
+		}
+		names = append(names, w)
 	}
 	for _, place := range slices.Sorted(maps.Keys(ofPods)) {
 		foreign = append(foreign, health.Warning{Subject: place, Breaks: health.BreaksPods, Text: objects.Summary(ofPods[place]), Next: "correct the Pod object; for details: " + s.inspect("validate", ofPods[place][0].File)})
