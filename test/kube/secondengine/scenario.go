@@ -224,7 +224,7 @@ func (s *scenario) learn(t *testing.T) {
 	s.run(t, 0, "cat learn.log")
 
 	// Until the opening has left both nodes, an answer would not prove the rules.
-	s.await(t, "weir status --live | grep -c policy-learning", "^0")
+	s.await(t, "weir status --live 2>&1 | grep -c policy-learning", "^0")
 	s.awaitAnswers(t, learner)
 }
 
