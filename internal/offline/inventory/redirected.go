@@ -24,9 +24,10 @@ func (inv *Inventory) markRedirected(all []*traffic.Connection) {
 	client := func(c *traffic.Connection) history.Key {
 		return history.Key{From: c.From, IPv6: c.IPv6, Protocol: c.Protocol}
 	}
+	balancers := inv.balancerAddresses()
 	calls := map[history.Key][]*traffic.Connection{}
 	for _, c := range all {
-		mayBeFrontend := c.To.Is(labels.NameRemoteNode) || c.Example.Service != ""
+		mayBeFrontend := c.To.Is(labels.NameRemoteNode) || c.Example.Service != "" || balancers[c.Example.ToAddr.String()] != nil
 		if mayBeFrontend && c.From.Namespace() != "" && c.To.Namespace() == "" && c.Passed() {
 			calls[client(c)] = append(calls[client(c)], c)
 		}
@@ -34,13 +35,27 @@ func (inv *Inventory) markRedirected(all []*traffic.Connection) {
 
 	for _, c := range all {
 		if c.Outcomes[types.Egress] == "" && c.To.Namespace() != "" {
-			c.Redirected = slices.ContainsFunc(calls[client(c)], func(call *traffic.Connection) bool { return inv.leadsTo(call, c) })
+			c.Redirected = slices.ContainsFunc(calls[client(c)], func(call *traffic.Connection) bool { return inv.leadsTo(call, c, balancers) })
 		}
 	}
 }
 
+// balancerAddresses returns the Services, as namespace/name, at each load balancer address.
+// A record does not name a Service there that has no selector.
+func (inv *Inventory) balancerAddresses() map[string][]string {
+	services := map[string][]string{}
+	for namespace, all := range inv.services {
+		for _, s := range all {
+			for _, ingress := range s.Status.LoadBalancer.Ingress {
+				services[ingress.IP] = append(services[ingress.IP], namespace+"/"+s.Name)
+			}
+		}
+	}
+	return services
+}
+
 // leadsTo reports whether the destination of a call is a frontend of the server and port of an arrival.
-func (inv *Inventory) leadsTo(call, arrival *traffic.Connection) bool {
+func (inv *Inventory) leadsTo(call, arrival *traffic.Connection, balancers map[string][]string) bool {
 	server := inv.serverOf(arrival)
 	atNode := call.To.Is(labels.NameRemoteNode)
 
@@ -50,7 +65,12 @@ func (inv *Inventory) leadsTo(call, arrival *traffic.Connection) bool {
 	}
 
 	for _, s := range inv.services[arrival.To.Namespace()] {
-		isCalled := call.Example.Service == arrival.To.Namespace()+"/"+s.Name
+		name := arrival.To.Namespace() + "/" + s.Name
+		isCalled := call.Example.Service == name || slices.Contains(balancers[call.Example.ToAddr.String()], name)
+		if len(s.Spec.Selector) == 0 && isCalled && slices.Contains(inv.backends[name], arrival.Example.ToAddr) {
+			return true // the ports are in its slices
+		}
+
 		matches := func(p corev1.ServicePort) bool {
 			isFrontend := (atNode && p.NodePort == int32(call.Port)) || (isCalled && p.Port == int32(call.Port))
 			return isFrontend && server.resolves(cmp.Or(p.TargetPort, intstr.FromInt32(p.Port)), arrival.Port)

@@ -17,7 +17,13 @@ const agentWithFrontends = `
   spec: {containers: [{ports: [{containerPort: 8080, hostPort: 9020}]}]}}
 ---
 {apiVersion: v1, kind: Service, metadata: {name: agent, namespace: tools},
-  spec: {type: LoadBalancer, selector: {app: agent}, ports: [{port: 80, targetPort: 8080, nodePort: 30080}]}}`
+  spec: {type: LoadBalancer, selector: {app: agent}, ports: [{port: 80, targetPort: 8080, nodePort: 30080}]}}
+---
+{apiVersion: v1, kind: Service, metadata: {name: manual, namespace: tools},
+  spec: {type: LoadBalancer, ports: [{port: 80}]}, status: {loadBalancer: {ingress: [{ip: 192.0.2.10}]}}}
+---
+{apiVersion: discovery.k8s.io/v1, kind: EndpointSlice, metadata: {name: manual, namespace: tools, labels: {kubernetes.io/service-name: manual}},
+  endpoints: [{addresses: [10.0.1.2]}]}`
 
 // sighting is a row of a call that the pod web makes.
 type sighting struct {
@@ -52,6 +58,9 @@ func TestACallThatAnotherNodeRedirectsIsJudgedAtEgressByItsFirstAddress(t *testi
 	node := func(port uint16) sighting {
 		return sighting{at: gen.DirectionEgress, to: gen.EventPeer{IP: "192.0.2.2", Port: port, Labels: []string{"reserved:remote-node"}}}
 	}
+	outside := func(address string) sighting {
+		return sighting{at: gen.DirectionEgress, to: gen.EventPeer{IP: address, Port: 80, Labels: []string{"reserved:world-ipv4"}}}
+	}
 	const toFrontends = "{toEntities: [remote-node, world]}"
 
 	for name, c := range map[string]struct {
@@ -62,6 +71,8 @@ func TestACallThatAnotherNodeRedirectsIsJudgedAtEgressByItsFirstAddress(t *testi
 		"a host port":              {[]sighting{node(9020), arrival}, toFrontends, "[]"},
 		"a node port":              {[]sighting{node(30080), arrival}, toFrontends, "[]"},
 		"a load balancer":          {[]sighting{balancer, arrival}, toFrontends, "[]"},
+		"one without a selector":   {[]sighting{outside("192.0.2.10"), arrival}, toFrontends, "[]"},
+		"another outside address":  {[]sighting{outside("192.0.2.11"), arrival}, toFrontends, "[8080]"},
 		"the node is denied":       {[]sighting{node(9020), arrival}, payRule, "[9020]"},
 		"another port of the node": {[]sighting{node(6443), arrival}, toFrontends, "[8080]"},
 		"no row of the client":     {[]sighting{arrival}, toFrontends, "[8080]"},
