@@ -23,9 +23,8 @@ type movedConnection struct {
 	mark uint32 // that its packets have when they are routed
 }
 
-// FindHandover must be called before EndStaleConnections. before may be nil.
-func FindHandover(before, now *State) (h Handover, _ error) {
-	moved := movedExits(before, now)
+// FindHandover returns the connections of some exits that have moved. It must be called before EndStaleConnections.
+func FindHandover(moved map[string]bool, now *State) (h Handover, _ error) {
 	if len(moved) == 0 {
 		return nil, nil
 	}
@@ -51,7 +50,8 @@ func FindHandover(before, now *State) (h Handover, _ error) {
 	return h, err
 }
 
-func movedExits(before, now *State) map[string]bool {
+// MovedExits returns those whose address has another gateway now. before may be nil.
+func MovedExits(before, now *State) map[string]bool {
 	if before == nil {
 		return nil
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -67,6 +68,7 @@ type Router struct {
 
 	mu       sync.Mutex // for one sync at a time, and for the fields below
 	writer   *kernel.Writer
+	moved    map[string]bool      // the exits that have moved since the last sweep
 	network  *network             // nil: it must be read
 	readHost func() (host, error) // nil: likewise
 	traffic  trafficWatch
@@ -117,7 +119,6 @@ func (r *Router) Run(ctx context.Context) {
 
 // EndConnections ends those that a change has made stale, and hands moved ones to their new gateway, until ctx ends.
 func (r *Router) EndConnections(ctx context.Context) {
-	var swept *kernel.State
 	for {
 		select {
 		case <-ctx.Done():
@@ -126,11 +127,11 @@ func (r *Router) EndConnections(ctx context.Context) {
 		}
 
 		r.mu.Lock() // so the state is in the kernel
-		written := r.wanted.Load()
+		written, moved := r.wanted.Load(), r.moved
+		r.moved = nil
 		r.mu.Unlock()
 
-		handover, err := kernel.FindHandover(swept, written)
-		swept = written
+		handover, err := kernel.FindHandover(moved, written)
 		err = errors.Join(err, kernel.EndStaleConnections(r.wanted.Load))
 		if err := handover.Send(); err != nil {
 			r.cfg.Log.Warn("Some connections resume on their new egress gateway only when their pod sends", "error", err)
@@ -141,6 +142,14 @@ func (r *Router) EndConnections(ctx context.Context) {
 			wait.Signal(r.stale)
 		}
 		wait.Sleep(ctx, sweepPause)
+	}
+}
+
+// noteMoves counts each move, because an address may leave a gateway and return to it between two sweeps.
+func (r *Router) noteMoves(before, now *kernel.State) {
+	if moved := kernel.MovedExits(before, now); moved != nil {
+		maps.Copy(moved, r.moved)
+		r.moved = moved
 	}
 }
 
@@ -210,6 +219,8 @@ func (r *Router) sync(ctx context.Context) *outcome {
 
 	if o.err == nil {
 		before := r.wanted.Swap(o.state)
+		r.noteMoves(before, o.state)
+
 		// A build that is cancelled must not leave the state of the others half written.
 		o.err = r.writer.Apply(context.WithoutCancel(ctx), o.state)
 
