@@ -140,6 +140,7 @@ func (f *keptFleet) nodesDepart(t *testing.T) {
 	// The pod of an agent outlasts its Node.
 	f.run(t, 0, "kubectl delete node dead")
 	assert.NotContains(t, f.run(t, 0, "weir flows denied --live"), "does not answer")
+	f.run(t, 0, "kubectl -n network delete pod weir-dead --force --grace-period=0")
 
 	f.leave(t, "brief")
 	f.syncUntil(t, func(all []copies.Object) bool { return !objectNamed(all, "brief").Spec.Left.IsZero() })
