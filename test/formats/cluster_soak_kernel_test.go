@@ -103,8 +103,13 @@ func (s *scene) giveAgentsTheirPods(weir string) {
 
 // callThroughBalancer uses an address that only the rule for the backends of its Service allows.
 func (s *scene) callThroughBalancer(weir string) {
-	s.call(weir, "shop/job", "192.0.2.80")
-	s.files["flows.jsonl"] = s.awaitFile(filepath.Join(s.node.Dir(), "flows.jsonl"), `"service":"shop/web"`)
+	// A single call may come before the restarted agent names and exports its flows.
+	callAndRead := func() []byte {
+		s.call(weir, "shop/job", "192.0.2.80")
+		text, _ := os.ReadFile(filepath.Join(s.node.Dir(), "flows.jsonl"))
+		return text
+	}
+	s.files["flows.jsonl"] = s.await("the export of flows", callAndRead, `"service":"shop/web"`)
 	s.files["run/state/rules.json"] = s.awaitFile(filepath.Join(s.node.Dir(), "run/state/rules.json"), `"standIns"`)
 }
 
