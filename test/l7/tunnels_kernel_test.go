@@ -48,6 +48,11 @@ func TestTunnelsMoveThroughThreeUpgrades(t *testing.T) {
   {ports: [{port: "8000", endPort: 8020, protocol: TCP}], rules: {http: [{path: /ok/.*}, {headers: ["Upgrade: a.test"]}]}}]}]`
 	env, binary := testutils.Kernel(t, testutils.Tool("nft")), filepath.Join(t.TempDir(), "weir-proxy")
 	require.NoError(t, exec.Command("cp", box.Binary(t, "weir-proxy"), binary).Run())
+
+	// The first build of a release may take longer than the deadlines of the tunnels.
+	releases := box.Releases(t)
+	released := filepath.Join(box.FormerBinaries(t, releases[len(releases)-1]), "real", "weir-proxy")
+
 	w := startNode(t, env.BPFRoot, "", policyOf("client", spec), "--proxy="+binary)
 	eventually(t, func() error { return http1.once(w.client.Netns, at(w.near, 0, portBoth), "ok") })
 	upgraded := make(chan struct{})
@@ -98,7 +103,7 @@ func TestTunnelsMoveThroughThreeUpgrades(t *testing.T) {
 	require.ErrorIs(t, askTLS(idle["TLS"]), syscall.ECONNRESET)
 	require.ErrorIs(t, askTLS(idle["a.test"]), syscall.ECONNRESET)
 
-	w.downgradeWithAHeldSYN(t)
+	w.downgradeWithAHeldSYN(t, released)
 	echo(idle["websocket"])
 }
 
@@ -137,9 +142,7 @@ func (w *world) serveEchoes(t *testing.T, last <-chan struct{}) func(kind string
 	}
 }
 
-func (w *world) downgradeWithAHeldSYN(t *testing.T) {
-	releases := box.Releases(t)
-	released := filepath.Join(box.FormerBinaries(t, releases[len(releases)-1]), "real", "weir-proxy")
+func (w *world) downgradeWithAHeldSYN(t *testing.T, released string) {
 	sh(t, w.near.Netns, "nft 'table ip slow { chain in { type filter hook input priority 0; tcp dport %d counter drop; }; }'", portBoth)
 	result, handOvers := make(chan error, 1), strings.Count(w.proxyLog(), "took over")
 	go func() { result <- http1.once(w.client.Netns, at(w.near, 0, portBoth), "ok") }()
