@@ -13,7 +13,7 @@ import (
 )
 
 // briefWidth is the number of columns of "lab demo --brief" in a pipe, and the most on a terminal.
-const briefWidth = 100
+const briefWidth = 120
 
 // briefColumns returns the width for "lab demo --brief".
 func (a *app) briefColumns() int {
