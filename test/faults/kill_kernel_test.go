@@ -86,9 +86,9 @@ var stages = []stage{
 		flags: []string{"--ipcache-entries=30"}, harm: closesOutside, setup: []string{"policy api-1 a ingress many-1 1001"}, scenes: [][]string{
 			{"policy api-1 a ingress many-2 1001", "policy api-1 a ingress many-1 1001"},
 		}},
-	// The stage has 17 prefixes, and the map keeps 2 places free. The failure joins the new address
+	// The stage has 19 prefixes, and the map keeps 2 places free. The failure joins the new address
 	// and the deletion of the old one in one round.
-	{name: "exactly full ipcache", steps: []string{"ipcache unguard"}, flags: []string{"--ipcache-entries=19"}, harm: closesOutside, setup: []string{"remote 192.0.2.1"}, scenes: [][]string{
+	{name: "exactly full ipcache", steps: []string{"ipcache unguard"}, flags: []string{"--ipcache-entries=21"}, harm: closesOutside, setup: []string{"remote 192.0.2.1"}, scenes: [][]string{
 		{"arm fail 1 before ipcache close", "remote 192.0.2.2", "arm fail 1 before ipcache close", "remote 192.0.2.1"},
 	}},
 	{name: "proxy", steps: proxySteps, end: []string{"reboot"}, scenes: [][]string{
