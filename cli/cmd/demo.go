@@ -142,7 +142,7 @@ func (a *app) demoEnforced(ctx context.Context, o *labOptions, folder string, wa
 	if differ, err = a.demoRequests(ctx, l, folder); err != nil {
 		return false, err
 	}
-	return differ || len(diff) > 0, a.explainPairs(ctx, l, pairs, o.brief)
+	return differ || len(diff) > 0, a.explainPairs(ctx, l, folder, pairs, o.brief)
 }
 
 // demoRequests sends the requests of a folder, if it has any, and compares the answers.
@@ -181,7 +181,7 @@ func (a *app) demoRequests(ctx context.Context, l *lab.Lab, folder string) (diff
 }
 
 // explainPairs prints the answer of "weir why" for each pair.
-func (a *app) explainPairs(ctx context.Context, l *lab.Lab, pairs [][2]string, brief bool) error {
+func (a *app) explainPairs(ctx context.Context, l *lab.Lab, folder string, pairs [][2]string, brief bool) error {
 	agent := client.New(l.Socket(), version.String())
 	for _, pair := range pairs {
 		var from, to string
@@ -198,7 +198,7 @@ func (a *app) explainPairs(ctx context.Context, l *lab.Lab, pairs [][2]string, b
 		}
 		text := a.explanationText(false, e)
 		if brief {
-			text = a.briefExplanation(text)
+			text = a.briefExplanation(text, folder)
 		}
 		fmt.Fprintf(a.out, "\n== weir why %s\n%s\n", pair[1], layout.Wrap(text, a.width))
 	}

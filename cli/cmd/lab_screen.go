@@ -4,7 +4,7 @@ package cmd
 
 import (
 	"fmt"
-	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/weirnet/weir/cli/internal/layout"
@@ -36,10 +36,12 @@ func (a *app) briefTables(tables []lab.Table) string {
 	return text
 }
 
-// briefExplanation makes paths relative to the working directory, and wraps long lines.
-func (a *app) briefExplanation(text string) string {
-	if dir, err := os.Getwd(); err == nil {
-		text = strings.ReplaceAll(text, "("+dir+"/", "(")
+// briefExplanation makes paths relative to the working directory, or else to the lab's, and wraps long lines.
+func (a *app) briefExplanation(text, labDir string) string {
+	for _, dir := range []string{".", labDir} {
+		if abs, err := filepath.Abs(dir); err == nil {
+			text = strings.ReplaceAll(text, "("+abs+"/", "(")
+		}
 	}
 	return layout.Wrap(strings.TrimSpace(text), a.briefColumns())
 }
