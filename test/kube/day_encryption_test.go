@@ -15,7 +15,8 @@ import (
 func TestEncryptionOnARunningCluster(t *testing.T) {
 	require.Contains(t, os.Getenv("VALUES"), "encryption=off", "node.sh needs it to provide WireGuard; run make test-encryption")
 	d := startDay(t, true, "routing=vxlan")
-	trial{day: d}.startLoad()
+	d.rate = 500
+	d.startWorkloads()
 	defer d.check([]check{
 		{"no allowed connection breaks", flows("http|session|dns|udp|keep-alive|tls")},
 		{"idle connections still work", (*day).checkIdle},
