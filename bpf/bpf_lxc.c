@@ -438,6 +438,9 @@ static __always_inline int to_ip(struct __sk_buff *skb, struct packet *p, const 
 			return -DROP_NO_CONFIG;
 	} else if (!made_here(skb, p)) {
 		p->origin = ORIGIN_OUTSIDE;
+#ifdef CHAINED
+		p->origin |= forwarded_origin(skb, p);
+#endif
 	}
 	if (unlikely(p->fragment)) {
 		err = match_fragment(p, fragment_edge(skb, p, family));

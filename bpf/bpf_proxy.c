@@ -40,6 +40,10 @@ static __always_inline int from_proxy(struct __sk_buff *skb, struct packet *p, c
 	peer = j.responder.endpoint;
 	if (!p->owner)
 		return -DROP_PROXY_LEG_LOST;
+#ifdef CHAINED
+	if (!source && forwarded_origin(skb, p)) /* for a server leg from another port than the client's */
+		p->origin = ORIGIN_OUTSIDE | ORIGIN_FORWARDED;
+#endif
 	j.now = now_seconds();
 	j.side = make_key(&key, family, p->saddr, p->daddr, p->sport, p->dport, p->protocol);
 	err = is_error(p, family) ? find_error_leg(skb, p, &key) : track(skb, p, family, &key, NULL, &j);

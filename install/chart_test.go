@@ -172,17 +172,6 @@ func TestANewInstallationGetsTheStoreCRDWhereItCanWork(t *testing.T) {
 	}
 }
 
-func TestOnlyAnUpgradeLeavesOutsideClientsAsNodes(t *testing.T) {
-	const setting = "snat-forwarded-clients: true"
-	for _, values := range []string{"", "identityStore: crd", "identityStore: local", etcdValues, "operator: {replicas: 0}"} {
-		assert.Contains(t, mustRender(t, values), setting, values)
-
-		out, err := render(t, values, "--is-upgrade")
-		require.NoError(t, err, out)
-		assert.NotContains(t, out, setting, values)
-	}
-}
-
 func TestTheAutoscalerLeavesAgentAndProxyUntilTheNodeIsGone(t *testing.T) {
 	for _, template := range []string{"agent.yaml", "proxy.yaml"} {
 		out, err := render(t, "", "--show-only=templates/"+template)

@@ -38,7 +38,6 @@ data:
     routing: native
     service-cidrs:
     - 10.96.0.0/12
-    snat-forwarded-clients: true
 ---
 # Source: weir/templates/history.yaml
 # This role owns the CRD, so Kubernetes deletes all copies of the history with it.
@@ -193,7 +192,7 @@ spec:
       annotations:
         cluster-autoscaler.kubernetes.io/enable-ds-eviction: "false"
         kubectl.kubernetes.io/default-container: agent
-        weir.dev/settings: 445ce0713ea41e6f0dfeafe9d110c2cf9b9fbc4194f903dedb35349654cb0176
+        weir.dev/settings: b55c141b59e793cf7f7a54f785f9f9288ad13c615d65baa9506efef7061c5281
       labels:
         app.kubernetes.io/name: weir
     spec:

@@ -54,7 +54,6 @@ func (c cluster) upgradesKeep(store string) {
 		c.helm("upgrade", chartDir, values)
 		settings := c.must("GET", "/api/v1/namespaces/kube-system/configmaps/weir", "")
 		require.Equal(c, store == "crd", strings.Contains(settings, "identity-store: crd"), "%s: %s", values, settings)
-		require.Equal(c, store == "crd", strings.Contains(settings, "snat-forwarded-clients: true"), "only a new installation has it; %s: %s", values, settings)
 	}
 }
 

@@ -6,6 +6,7 @@
 #include "clock.h"
 #include "flows.h"
 #include "judgement.h"
+#include "origin.h"
 #ifdef ENABLE_L7
 #include "legs.h"
 #endif
@@ -50,11 +51,6 @@ static __always_inline bool rides(const struct ct_entry *e, const struct packet 
 		return reply == (p->icmp_type == echo_reply(family));
 	/* A datagram to a frontend opens its own flow, or its replies would not be translated. */
 	return !(reply && (p->lb & LB_REQUEST) && !(e->flags & CT_SERVICE));
-}
-
-static __always_inline bool is_outside(const struct packet *p)
-{
-	return p->origin == ORIGIN_OUTSIDE;
 }
 
 /* Counts the packet, and moves the flow's state and time on. reply is 0 or 1. Returns
@@ -166,7 +162,7 @@ static __always_inline struct ct_entry new_entry(const struct packet *p, const s
 	e.flags |= (p->presumed & EVENT_PRESUMED) * (CT_PRESUMED / EVENT_PRESUMED) | p->exempt * CT_EXEMPT;
 #endif
 	if (is_outside(p))
-		e.flags |= CT_OUTSIDE;
+		e.flags |= CT_OUTSIDE | forwarded_flag(p);
 	e.egress_revision = current_revision(&j->initiator);
 	e.ingress_revision = current_revision(&j->responder);
 	e.egress_rule = j->egress_rule;
@@ -254,6 +250,8 @@ OUT_OF_LINE int judge_again(struct __sk_buff *skb, struct packet *p, union ct_ke
 	j->known = true;
 	/* An end that has become a pod of this node, or is none any more, has another identity. */
 	moved = (is_equal(e.egress_revision, 0) ^ is_equal(egress, 0)) | (is_equal(e.ingress_revision, 0) ^ is_equal(ingress, 0));
+	moved |= forwarded_flag(p) & ~e.flags; /* so has a client whose node has begun to tell it apart */
+	e.flags |= forwarded_flag(p);
 	j->egress_stale = !is_equal((e.egress_revision ^ egress) | moved, 0);
 	j->ingress_stale = !is_equal((e.ingress_revision ^ ingress) | moved, 0);
 	j->egress_rule = e.egress_rule;
@@ -359,7 +357,7 @@ static __always_inline int track(struct __sk_buff *skb, struct packet *p, const 
 		if (p->l7 & L7_STALE)
 			src_revision = ~0u;
 		if (e && (p->l7 & L7_FROM_PROXY) && (e->flags & CT_OUTSIDE))
-			p->origin = ORIGIN_OUTSIDE;
+			p->origin = origin_of(e);
 	}
 #endif
 	if (likely(e)) {
@@ -368,7 +366,8 @@ static __always_inline int track(struct __sk_buff *skb, struct packet *p, const 
 			if (unlikely(!reply && collides(e, p)))
 				return -DROP_SERVICE_COLLISION;
 			if (likely(e->egress_revision == (reply ? dst_revision : src_revision) &&
-				   e->ingress_revision == (reply ? src_revision : dst_revision))) {
+				   e->ingress_revision == (reply ? src_revision : dst_revision) &&
+				   (reply || !(forwarded_flag(p) & ~e->flags)))) {
 				bool turned = note_way(e, p, reply);
 
 				if (account(e, p, reply, j->now) || turned) {
@@ -379,8 +378,10 @@ static __always_inline int track(struct __sk_buff *skb, struct packet *p, const 
 			}
 			p->reply = reply;
 			if (reply) {
-				p->origin = e->flags & CT_OUTSIDE ? ORIGIN_OUTSIDE : ORIGIN_HERE;
+				p->origin = origin_of(e);
 				turn(j);
+			} else {
+				p->origin |= origin_of(e) & FORWARDED_BIT;
 			}
 			return judge_again(skb, p, key, e, j) ?: back_up_flow(key, family, find_flow(key, family));
 		}

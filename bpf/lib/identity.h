@@ -21,6 +21,11 @@ static __always_inline bool is_unknown_pod(__u32 identity)
 	return identity == IDENTITY_UNKNOWN_POD || identity == IDENTITY_UNKNOWN_PEER_POD;
 }
 
+static __always_inline bool is_node(__u32 identity)
+{
+	return identity == IDENTITY_HOST || identity == IDENTITY_REMOTE_NODE || identity == IDENTITY_KUBE_APISERVER;
+}
+
 /* For an address that no local pod has. One that the trie does not know is the world. So
  * is the node's own, except in packets that were made on the node. */
 static __always_inline void identify_remote(const __be32 *addr, __u8 family, __u8 origin, __u32 *identity,
@@ -39,6 +44,10 @@ static __always_inline void identify_remote(const __be32 *addr, __u8 family, __u
 	entry = bpf_map_lookup_elem(&weir_ipcache, &key);
 	if (!entry)
 		return;
+	if ((origin & FORWARDED_BIT) && is_node(entry->identity)) {
+		*prefix_identity = family == FAMILY_V4 ? IDENTITY_FORWARDED_IPV4 : IDENTITY_FORWARDED_IPV6;
+		return;
+	}
 	if (entry->identity != IDENTITY_HOST || origin != ORIGIN_OUTSIDE)
 		*identity = entry->identity;
 	*prefix_identity = entry->prefix_identity;

@@ -194,7 +194,7 @@ static __always_inline int inherit_leg(struct packet *p, union ct_key *key, stru
 		if (server && fits_leg(p, server, side, LEG_SERVER))
 			return 0;
 	}
-	client->flags &= opens ? CT_INITIATOR_1 | CT_OUTSIDE : ~(CT_STACK | CT_SERVICE | FLOW_UNPROTECTED);
+	client->flags &= opens ? CT_INITIATOR_1 | CT_OUTSIDE | CT_FORWARDED : ~(CT_STACK | CT_SERVICE | FLOW_UNPROTECTED);
 	client->packets = client->bytes = 0;
 	return store_flow(key, p->family, client) ? -DROP_CT_CREATE : 0;
 }

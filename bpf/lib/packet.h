@@ -76,9 +76,20 @@ struct packet {
 #define LB_REPLY   (1u << 2) /* it goes to the client */
 #define LB_HAIRPIN (1u << 3) /* client and backend are the same pod */
 
+/* Chained mode: a node sends the clients that it masquerades with at most this TTL; see types.ForwardedTTL. */
+#define FORWARDED_TTL 40
+
 /* What a packet's way says of the end whose address it is. */
 enum origin {
 	ORIGIN_HERE = 0,    /* nothing: the address says who it is */
 	ORIGIN_OUTSIDE = 1, /* not made on this node, whose address anybody may write, or get by masquerading */
 	ORIGIN_FORGED = 2,  /* nor by the pod whose address it is */
+	ORIGIN_FORWARDED = 4, /* a bit beside ORIGIN_OUTSIDE: if the address is any node's, that node has masqueraded a client */
 };
+
+/* ORIGIN_FORWARDED in the programs that set it, else 0. */
+#ifdef CHAINED
+#define FORWARDED_BIT ORIGIN_FORWARDED
+#else
+#define FORWARDED_BIT 0
+#endif

@@ -154,7 +154,7 @@ static __always_inline int check_error(struct __sk_buff *skb, struct packet *p, 
 	if (likely(e->egress_revision == current_revision(reply ? &to : &from) &&
 		   e->ingress_revision == current_revision(reply ? &from : &to)))
 		return 0;
-	become_quoted(p, &q, family, e->flags & CT_OUTSIDE ? ORIGIN_OUTSIDE : ORIGIN_HERE);
+	become_quoted(p, &q, family, origin_of(e));
 	return ERROR_JUDGE;
 }
 

@@ -171,6 +171,7 @@ struct ct_entry {
 #define CT_EXEMPT        (1u << 10) /* kube-proxy has hidden the initiator, so the flow is not judged */
 #define CT_OUTSIDE       (1u << 11) /* the initiator is no local pod, and its packets came here by a device */
 #define FLOW_UNPROTECTED (1u << 12) /* also of a nat_flow: a TCP connection that got no backup; see backup.h */
+#define CT_FORWARDED     (1u << 13) /* a packet of the initiator had ORIGIN_FORWARDED */
 
 /* struct ct_entry of layout 1; programs of agents of then go by a table of these. */
 struct ct_entry_1 {

@@ -62,10 +62,10 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 				NodeName: c.NodeName, ClusterName: c.ClusterName, Socket: c.SocketPath, ConfigFile: c.ConfigFile, IngressPods: ingressPods,
 				RunDir: c.RunDir, StateDir: c.StateDir, CNIConfDir: c.CNIConfDir, BPF: c.BPFRoot, SourceDir: c.SourceDir, Mode: mode,
 				Pool: ipam.DefaultPool, Gateway4: c.pool.gw4, Gateway6: c.pool.gw6, IPv4: ipv4, IPv6: ipv6,
-				OutsideClientsAreWorld: c.cluster.NodePorts || c.cluster.SNATForwarded,
+				OutsideClientsAreWorld: !c.chained.On || c.chained.EnforcesAny(),
 			},
 			Root: root, SocketGroup: c.SocketGroup, Parallel: c.Requests, DataDir: c.DataDir, Exclusive: c.CNIExclusive, Kubernetes: c.kubernetes.on(), Log: c.log,
-			NodePorts: c.cluster.NodePorts, SNATForwarded: c.cluster.SNATForwarded, Chained: c.chained.On,
+			NodePorts: c.cluster.NodePorts, Chained: c.chained.On,
 			Conflist: api.Conflist{Dir: c.CNIConfDir, Socket: c.SocketPath, RunDir: c.RunDir, Wait: c.CNIWait, Portmap: c.CNIPortmap},
 		}.Module(),
 		sourcecell.Config{
@@ -82,7 +82,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 		observercell.Config{Socket: c.Observer.Socket, SocketGroup: c.SocketGroup, Addr: c.Observer.addr, Certificates: c.Observer.Certificates}.Module(),
 		policycell.Config{
 			StateDir: c.StateDir, DataDir: c.DataDir, Mode: mode, Pools: c.localPodPrefixes(),
-			UnknownPods: c.cluster.MultiNode || c.chained.On || len(c.podCIDRs) > 0, Cluster: c.ClusterName, Forwarded: c.cluster.NodePorts || c.cluster.KubeProxy,
+			UnknownPods: c.cluster.MultiNode || c.chained.On || len(c.podCIDRs) > 0, Cluster: c.ClusterName, Forwarded: c.cluster.NodePorts || c.cluster.KubeProxy || c.chained.On,
 			UnknownPeerPods: c.canJoinMesh(),
 		}.Module(),
 		c.withMemoryWatch(datapathcell.Config{Root: root, StateDir: c.StateDir, Clang: c.Clang, UDPIdle: c.udpIdle, Sizes: c.sizes, IPv4: ipv4, IPv6: ipv6, Chained: c.chained.On}.Module()),

@@ -42,7 +42,7 @@ func (c *Config) chainedModules(bpf.Root) []startup.Module {
 // notWithChained are the settings that need Weir to own the pods' network.
 var notWithChained = []string{
 	"ipam", "ipv4-pool", "ipv4-gateway", "ipv6-pool", "ipv6-gateway", "mtu", "routing", "masquerade", "node-probe", "accept-forward",
-	"kube-proxy-replacement", "socket-lb", "snat-forwarded-clients", "cni-exclusive", "cni-portmap", "host-policy", "tcx", "encryption", "router-pods",
+	"kube-proxy-replacement", "socket-lb", "cni-exclusive", "cni-portmap", "host-policy", "tcx", "encryption", "router-pods",
 	"outside-traffic", "enable-egress-gateway",
 }
 

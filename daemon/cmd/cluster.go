@@ -67,8 +67,7 @@ func (c *Config) validateCluster() (err error) {
 	}
 	c.SocketLB = c.SocketLB || s.NodePorts
 	s.KubeProxy = !s.NodePorts && c.kubernetes.on()
-	// A node that keeps its store is being upgraded, so other nodes may not know that source yet.
-	s.SNATForwarded = s.KubeProxy && c.exposure.snatForwarded && c.storeKind() == c.store.kind
+	s.Chained = c.chained
 	for _, p := range []netip.Prefix{c.pool.v4, c.pool.v6} {
 		if p.IsValid() {
 			s.Pools = append(s.Pools, p)

@@ -18,7 +18,6 @@ type exposure struct {
 	permit                         loadbalancer.Permissions
 	forwarding                     string
 	healthPort                     uint16
-	snatForwarded                  bool
 	announceTable                  route.Table
 	speaker                        bool
 	serviceAddresses               bool
@@ -44,9 +43,6 @@ func (e *exposure) flags(fs *pflag.FlagSet) {
 		"tell weir-speaker which addresses this node serves, and show its announcements; the chart value loadBalancer.enabled sets it")
 	fs.BoolVar(&e.serviceAddresses, "allow-service-addresses", true,
 		"let an egress rule that allows all backends of a Service also allow its load balancer addresses, and for DNS the node's cache")
-	fs.BoolVar(&e.snatForwarded, "snat-forwarded-clients", false,
-		"with an API server and kube-proxy, give the clients that kube-proxy masquerades a source that policies take for world, "+
-			"instead of the node's address; all nodes must know this setting; it is ignored where keep-local-store takes effect")
 }
 
 func (e *exposure) validate() (err error) {

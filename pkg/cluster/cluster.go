@@ -11,6 +11,7 @@ import (
 
 	"github.com/cilium/statedb"
 
+	"github.com/weirnet/weir/internal/chained"
 	"github.com/weirnet/weir/internal/encryption"
 	"github.com/weirnet/weir/internal/encryption/wireguard"
 	"github.com/weirnet/weir/internal/outside"
@@ -43,14 +44,15 @@ type Settings struct {
 	StrictSources bool // check that their pods' packets come from their MAC, or through the tunnel
 	Bypass        bool // with strict sources: TCP between their pods and local ones does not pass the node's stack
 	NodePorts     bool // other nodes forward outside clients; see workload.OutsideSource
-	KubeProxy     bool // the same may be done by kube-proxy
-	SNATForwarded bool // the clients that this node's kube-proxy masquerades get its workload.OutsideSource
+	KubeProxy     bool // kube-proxy does so, and the clients that it masquerades get the same source
 	Tunnel        TunnelSettings
 	Encryption    encryption.Settings // of the tunnel; for Weir's own programs
 
 	Masquerade    bool
 	Persistent    bool           // see ruleset.Rules
 	NonMasquerade []netip.Prefix // destinations that see the pods' addresses, beside the cluster
+
+	Chained chained.Settings
 
 	OutsideTraffic outside.Mode   // for Weir's own programs
 	Egress         ruleset.Egress // likewise

@@ -8,6 +8,7 @@ import (
 	"github.com/cilium/statedb"
 
 	"github.com/weirnet/weir/pkg/datapath/device"
+	"github.com/weirnet/weir/pkg/datapath/ruleset"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/ipcache"
@@ -16,16 +17,31 @@ import (
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
-// ForeignStep replaces Plan and Steps if another plugin connects the nodes. It changes only the
+// ForeignSteps replace Plan and Steps if another plugin connects the nodes. The first one changes only the
 // ipcache. Run it once before the ipcache starts.
-func (c *Cluster) ForeignStep() upkeep.Step {
-	return upkeep.Step{
+func (c *Cluster) ForeignSteps() []upkeep.Step {
+	prefixes := upkeep.Step{
 		Name:   "Pod prefixes",
 		Topic:  upkeep.TopicNetwork,
 		Codes:  []string{codePodCIDRs},
 		Due:    c.outdated,
 		Ensure: c.followForeign,
 	}
+	return []upkeep.Step{prefixes, c.tableStep()}
+}
+
+// foreignRules returns no rules while all pods are audited, because audit alters no packet.
+func (c *Cluster) foreignRules() (r ruleset.Rules) {
+	if !c.cfg.Chained.EnforcesAny() {
+		return r
+	}
+
+	r.Chained.Enforces = true
+	for p := range c.unknown {
+		r.Chained.Pods = append(r.Chained.Pods, p)
+	}
+	slices.SortFunc(r.Chained.Pods, netip.Prefix.Compare)
+	return r
 }
 
 func (c *Cluster) followForeign(context.Context) (r upkeep.Result, err error) {

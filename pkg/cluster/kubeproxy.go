@@ -18,7 +18,7 @@ func (c *Cluster) SetRouted(addresses []netip.Addr) bool {
 // forwardedSources returns the addresses that this node gives to the clients of kube-proxy.
 func (s Settings) forwardedSources() (out []netip.Addr) {
 	for _, pool := range s.Pools {
-		if a, ok := workload.OutsideSource(pool); ok && s.SNATForwarded {
+		if a, ok := workload.OutsideSource(pool); ok && s.KubeProxy {
 			out = append(out, a)
 		}
 	}

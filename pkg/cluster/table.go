@@ -30,7 +30,7 @@ func (c *Cluster) tableStep() upkeep.Step {
 		Ensure: func(ctx context.Context) (upkeep.Result, error) {
 			r, err := c.ensureTable(ctx)
 			if err != nil {
-				err = fmt.Errorf("keep the nftables table %s: %w; load the kernel modules nf_tables, nft_chain_nat, nft_nat and nft_masq, or start without a tunnel and --snat-forwarded-clients, with --strict-sources=false and --masquerade=off", ruleset.Table, err)
+				err = fmt.Errorf("keep the nftables table %s: %w; load the kernel modules nf_tables, nft_ct, nft_chain_nat, nft_nat and nft_masq", ruleset.Table, err)
 			} else if c.cfg.Masquerade {
 				err = keepHalfClosed()
 			}
@@ -82,6 +82,9 @@ func (c *Cluster) ensureTable(ctx context.Context) (r upkeep.Result, err error) 
 
 // rules returns the content of the table for the plan and the known MACs.
 func (c *Cluster) rules() ruleset.Rules {
+	if c.cfg.Chained.On {
+		return c.foreignRules()
+	}
 	r := ruleset.Rules{Pools: c.cfg.Pools, PodLinks: link.HostPrefix, Masquerade: c.cfg.Masquerade, Persistent: c.cfg.Persistent}
 	r.KubeProxy = c.kubeProxyRules()
 	r.Egress = c.cfg.Egress

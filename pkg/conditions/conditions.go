@@ -86,10 +86,8 @@ type Conditions struct {
 	// enforced policy of this node, or nil. Both are set, or neither.
 	SharedServices func() []loadbalancer.Service
 	HostPolicy     func() *policy.SelectorPolicy
-	SNATForwarded  bool // the clients of kube-proxy count as forwarded too
-	// OtherNode returns any other node, or nil. It is set if kube-proxy gives outside clients the addresses of nodes.
-	OtherNode     func() *workload.Node
-	OutdatedProxy func() []health.Warning // about rules that the running proxy does not know
+	KubeProxy      bool                    // its clients count as forwarded too
+	OutdatedProxy  func() []health.Warning // about rules that the running proxy does not know
 
 	mu        sync.Mutex       // one look at a time, so that an older result never replaces a newer one
 	first     map[uint8]uint64 // counters of the data plane at the start of the agent, by reason

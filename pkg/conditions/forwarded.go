@@ -5,8 +5,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/vishvananda/netlink"
-
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/ipcache"
@@ -25,10 +23,6 @@ func (c *Conditions) forwardedClients() (out []health.Warning) {
 		return nil
 	}
 
-	everybody := "all outside addresses"
-	if c.OtherNode != nil {
-		everybody += " and the other nodes,"
-	}
 	for _, s := range c.SharedServices() {
 		if s.Exposure == nil || s.Exposure.LocalOnly {
 			continue
@@ -38,7 +32,7 @@ func (c *Conditions) forwardedClients() (out []health.Warning) {
 			var backends []netip.AddrPort
 			if f.Outside != nil {
 				backends = f.Outside.Backends.Used()
-			} else if c.SNATForwarded || c.OtherNode != nil { // towards a node, kube-proxy's own masquerading stays
+			} else if c.KubeProxy { // towards a node, kube-proxy's own masquerading stays
 				backends = slices.DeleteFunc(f.Backends.Used(), func(b netip.AddrPort) bool { return c.Endpoints.ByAddr(b.Addr()) == nil })
 			}
 			return slices.ContainsFunc(backends, func(b netip.AddrPort) bool { return c.needsClientAddress(b, f.Proto) })
@@ -49,7 +43,7 @@ func (c *Conditions) forwardedClients() (out []health.Warning) {
 				Subject: s.Key(),
 				Breaks:  health.BreaksPods,
 				Text:    fmt.Sprintf("Service %s loses the outside clients that nodes forward, because a backend's policy asks for their addresses", s.Key()),
-				Next:    "set externalTrafficPolicy: Local, or admit " + everybody + " and use loadBalancerSourceRanges",
+				Next:    "set externalTrafficPolicy: Local, or admit all outside addresses and use loadBalancerSourceRanges",
 			})
 		}
 	}
@@ -66,11 +60,7 @@ func (c *Conditions) needsClientAddress(backend netip.AddrPort, proto types.Prot
 		return sp.Matching(c.Policies.Index(), policytypes.Ingress, id, where, proto, backend.Port())[0].Entry.Verdict == policytypes.Allow
 	}
 	world := ipcache.WorldOf(backend.Addr())
-	admitted := allows(world, identity.ForwardedOf(backend.Addr()))
-	if c.OtherNode != nil {
-		admitted = c.admitsMasqueraded(backend.Addr(), allows)
-	}
-	if admitted {
+	if allows(world, identity.ForwardedOf(backend.Addr())) {
 		return false
 	}
 
@@ -84,34 +74,6 @@ func (c *Conditions) needsClientAddress(backend netip.AddrPort, proto types.Prot
 		}
 	}
 	return allows(world, 0)
-}
-
-// admitsMasqueraded reports whether a backend admits the sources that kube-proxy gives to outside clients, here
-// and on another node.
-func (c *Conditions) admitsMasqueraded(backend netip.Addr, allows func(id, where identity.NumericIdentity) bool) bool {
-	routes, err := netlink.RouteGet(backend.AsSlice())
-	if err != nil || len(routes) == 0 { // the pod is leaving
-		return true
-	}
-	own, _ := netip.AddrFromSlice(routes[0].Src)
-	if !allows(ipcache.WorldOf(backend), c.Addresses.Lookup(own.Unmap()).PrefixIdentity) {
-		return false
-	}
-
-	other := c.OtherNode()
-	if other == nil {
-		return true
-	}
-
-	// Only that node knows which of its addresses it uses.
-	sources := slices.Concat(other.Addresses, other.Tunnels)
-	for _, pods := range other.PodCIDRs {
-		sources = append(sources, pods.Addr(), pods.Addr().Next())
-	}
-	sources = slices.DeleteFunc(sources, func(a netip.Addr) bool { return a.Is4() != backend.Is4() })
-	return len(sources) == 0 || slices.ContainsFunc(sources, func(a netip.Addr) bool {
-		return allows(identity.ReservedRemoteNode, c.Addresses.Lookup(a).PrefixIdentity)
-	})
 }
 
 // enforcedAt returns the policy of a local pod or of this node; nil: none drops packets at the address.

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"strconv"
 
+	"github.com/weirnet/weir/internal/identity/peerkind"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 )
@@ -63,6 +64,18 @@ type Entry struct {
 	PrefixIdentity identity.NumericIdentity // where; 0: no prefix selector covers it
 	Source         Source
 	Resource       string // the owner; empty for a prefix of the policy
+}
+
+// OfClient returns the entry by which the programs judge the client of a connection, whose address has this entry.
+// outside and forwarded are those of ctmap.Flow.
+func (e Entry) OfClient(a netip.Addr, outside, forwarded bool) Entry {
+	switch {
+	case forwarded && peerkind.IsNode(e.Identity):
+		e.Identity, e.PrefixIdentity = WorldOf(a), identity.ForwardedOf(a)
+	case outside && e.Identity == identity.ReservedHost:
+		e.Identity = WorldOf(a)
+	}
+	return e
 }
 
 // WorldOf returns the identity of the world in the family of an address.

@@ -138,7 +138,7 @@ func (p *proxy) start() error {
 	defer chosen.Close()
 	p.guard = guard.New(func(t guard.Tuple) (guard.Row, bool) { return readRow(rows, t) })
 	p.early.Guard = p.guard
-	p.gate = syngate.Gate{MayDial: p.early.Allows, Dial: socket.Dial, Count: p.guard.Count, Held: guard.NewQuota(maxHeldSYNs), Connections: p.connections}
+	p.gate = syngate.Gate{MayDial: p.early.Allows, Dial: p.dial, Count: p.guard.Count, Held: guard.NewQuota(maxHeldSYNs), Connections: p.connections}
 	p.http = http.NewServer(http.Config{Guard: p.guard, Dial: p.dialAllowed, HeaderTimeout: headerTimeout, Requests: p.requests, Tunnels: &p.tunnels})
 	p.tls = tlsproxy.Server{Guard: p.guard, Dial: p.dialAllowed, Memory: helloMemory, HelloTimeout: helloTimeout, Tunnels: &p.tunnels}
 	p.dns = dns.NewServer(dns.Config{Guard: p.guard, Names: p, Dial: p.dialAllowed, Reply: new(socket.Datagrams).Reply, Refuse: socket.RefuseDatagram, Queries: p.queries})

@@ -120,7 +120,15 @@ func (p *proxy) dialAllowed(ctx context.Context, network string, client, server 
 	if network == "tcp" {
 		p.early.NoteAllowed(guard.Tuple{Client: client, Server: server})
 	}
-	return socket.Dial(ctx, network, client, server)
+	return p.dial(ctx, network, client, server)
+}
+
+// dial connects to a server in the name of a client.
+func (p *proxy) dial(ctx context.Context, network string, client, server netip.AddrPort) (net.Conn, error) {
+	return socket.Dial(ctx, network, client, server, func() bool {
+		row, _ := p.guard.Flow(guard.Tuple{Client: client, Server: server, UDP: network == "udp"}).Row()
+		return row.ClientIdentity == identity.ReservedWorldIPv4 || row.ClientIdentity == identity.ReservedWorldIPv6
+	})
 }
 
 // parserOf returns ParserNone for a connection that must be refused.

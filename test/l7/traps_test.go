@@ -182,7 +182,7 @@ func (w *world) rogueProxy(t *testing.T) {
 		told := events.Denied(flow)
 		go func() { <-told; cancel() }()
 		require.ErrorIs(t, lab.Netns(filepath.Join(w.n1.Dir(), "run", "proxy.netns")).Do(func() error {
-			_, err := socket.Dial(ctx, "tcp", flow.Src, flow.Dst)
+			_, err := socket.Dial(ctx, "tcp", flow.Src, flow.Dst, func() bool { return false })
 			return err
 		}), context.Canceled)
 	}

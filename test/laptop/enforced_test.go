@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -189,9 +190,14 @@ func (s *enforced) scheduleWith(t *testing.T, node, namespace, name, metadata st
 	return string(pod.UID)
 }
 
-func (s *enforced) reportRunning(t *testing.T, namespace, name string, addr netip.Addr) {
+func (s *enforced) reportRunning(t *testing.T, namespace, name string, addrs ...netip.Addr) {
+	var ips []string
+	for _, a := range addrs {
+		ips = append(ips, fmt.Sprintf("{ip: %q}", a))
+	}
+
 	code, text := s.server.Do("PATCH", "/api/v1/namespaces/"+namespace+"/pods/"+name+"/status",
-		fmt.Sprintf("status: {phase: Running, podIP: %q, podIPs: [{ip: %[1]q}]}", addr))
+		fmt.Sprintf("status: {phase: Running, podIP: %q, podIPs: [%s]}", addrs[0], strings.Join(ips, ", ")))
 	require.Equal(t, http.StatusOK, code, text)
 }
 

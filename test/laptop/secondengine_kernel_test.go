@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -36,25 +37,29 @@ const (
 
 func TestTheReadmeHoldsBesideASecondEngine(t *testing.T) {
 	env := testutils.Kernel(t, append(apiserver.Needs("nft"), testutils.File(debianPlugins+"/bridge"))...)
-	secondengine.Play(t, newBridged(t, env), engineName)
+	s := newBridged(t, env, 1)
+	s.startEngine(t)
+	secondengine.Play(t, s, engineName)
 }
 
-// bridged is a cluster whose pods the plugin bridge connects, beside a stand-in for a policy engine. Its agents are chained.
+// bridged is a cluster whose pods the plugin bridge connects. Its agents are chained.
 type bridged struct {
 	*enforced
 	t        *testing.T // of the whole scenario: the pods outlive the step that starts them
 	netnsDir string
+	families int      // 1: only IPv4
 	pods     sync.Map // *lab.AttachedPod by name
 
 	mu    sync.Mutex
 	calls []secondengine.Call
 }
 
-func newBridged(t *testing.T, env *testutils.Env) *bridged {
+func newBridged(t *testing.T, env *testutils.Env, families int) *bridged {
 	s := &bridged{
 		enforced: &enforced{scene: &scene{netns: env.Path(), home: t.TempDir()}, nodes: lab.NodeSpecs(2)},
 		t:        t,
 		netnsDir: t.TempDir(),
+		families: families,
 	}
 	s.server = apiserver.Start(t, apiserver.Options{Netns: s.netns})
 	s.Cluster = box.StartCluster(t, box.Options{
@@ -74,7 +79,6 @@ func newBridged(t *testing.T, env *testutils.Env) *bridged {
 	for i := range s.Boxes {
 		s.setUpNode(t, i)
 	}
-	s.startEngine(t)
 	return s
 }
 
@@ -83,17 +87,25 @@ func (s *bridged) setUpNode(t *testing.T, i int) {
 	b := s.Boxes[i]
 	own, other := s.nodes[i], s.nodes[1-i]
 
-	s.create(t, "nodes", fmt.Sprintf("{metadata: {name: %s}, spec: {podCIDRs: [%s]}, status: {addresses: [{type: InternalIP, address: %s}]}}",
-		own.Name, own.Pools[0], own.Uplink[0]))
+	var pools, addresses, ranges []string
+	for f := range s.families {
+		pools = append(pools, strconv.Quote(own.Pools[f].String()))
+		addresses = append(addresses, fmt.Sprintf("{type: InternalIP, address: %q}", own.Uplink[f]))
+		ranges = append(ranges, fmt.Sprintf(`[{"subnet": %q}]`, own.Pools[f]))
+		box.Sh(t, b.Node(), "ip route add %s via %s", other.Pools[f], other.Uplink[f])
+	}
+
+	s.create(t, "nodes", fmt.Sprintf("{metadata: {name: %s}, spec: {podCIDRs: [%s]}, status: {addresses: [%s]}}",
+		own.Name, strings.Join(pools, ", "), strings.Join(addresses, ", ")))
 	box.Sh(t, lab.Netns(s.netns), "ip address add %s dev lo", own.Uplink[0]) // where the server looks for the kubelet
 	s.forwardToServer(t, b.Node())
 
 	// A chained agent refuses the lab's choice of routing.
 	b.Record.AgentArgs = slices.DeleteFunc(b.Record.AgentArgs, func(flag string) bool { return strings.HasPrefix(flag, "--routing=") })
 
-	box.Sh(t, b.Node(), "echo 1 >/proc/sys/net/ipv4/ip_forward; ip route add %s via %s", other.Pools[0], other.Uplink[0])
+	box.Sh(t, b.Node(), "echo 1 >/proc/sys/net/ipv4/ip_forward")
 	network := fmt.Sprintf(`{"cniVersion": "1.0.0", "name": "other", "plugins": [{"type": "bridge", "isDefaultGateway": true, "hairpinMode": true,
-		"ipam": {"type": "host-local", "subnet": %q, "dataDir": %q}}]}`, own.Pools[0], t.TempDir())
+		"ipam": {"type": "host-local", "ranges": [%s], "dataDir": %q}}]}`, strings.Join(ranges, ", "), t.TempDir())
 	require.NoError(t, os.MkdirAll(filepath.Join(b.Dir(), "cni"), 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(b.Dir(), "cni", "10-other.conflist"), []byte(network), 0o600))
 }
@@ -185,7 +197,9 @@ func (s *bridged) connect(t *testing.T, b *box.Box, pod *lab.AttachedPod) {
 		}
 		return err
 	}))
-	pod.Addresses = []netip.Addr{netip.MustParseAddr(result.IPs[0].Address.IP.String())}
+	for _, ip := range result.IPs {
+		pod.Addresses = append(pod.Addresses, netip.MustParseAddr(ip.Address.IP.String()))
+	}
 }
 
 func (s *bridged) pod(name string) *lab.AttachedPod {

@@ -29,12 +29,11 @@ func TestOutsideClientsOfKubeProxy(t *testing.T) {
 	}
 
 	k.restartAll("--kubeconfig=" + k.api.Admin)
-	run("without the setting they have the node's address", func() {
+	run("unserved ports of a routed address do not loop", func() {
 		k.expose(k.far)
-		k.site.await(k.allKinds(k.client), k.far, k.n1.addrs)
+		k.site.await(k.allKinds(k.client), k.far, forwarded)
+		k.noLoopBesideKubeProxy()
 	})
-	run("unserved ports of a routed address do not loop", k.noLoopBesideKubeProxy)
-	k.restartAll("--snat-forwarded-clients")
 	run("a client gains no right at a pod of another node", func() { k.clientIsWorld(k.far) })
 	run("nor at a pod of this node", func() { k.clientIsWorld(k.near) })
 	k.restartAll("--routing=vxlan")

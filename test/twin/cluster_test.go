@@ -314,7 +314,7 @@ func (c *cluster) agentFlags(n host) []string {
 	case c.isChained():
 		return append(flags, "--chained-netns-dirs="+filepath.Join(c.dir, "netns"))
 	case c.hasKubeProxy():
-		flags = append(flags, "--cni-portmap", "--snat-forwarded-clients")
+		flags = append(flags, "--cni-portmap")
 	default:
 		flags = append(flags, "--kube-proxy-replacement=full")
 	}

@@ -119,6 +119,7 @@ func (c Check) readPolicies(ctx context.Context, s survey) (check staged.Check, 
 
 	check = staged.Check{Namespace: c.Namespace, StartedAt: startedAt, SkipOpen: c.Files.Paths == nil && s.chained}
 	if c.Agents.Cluster != nil {
+		check.ClientsAreWorld = func() bool { return c.Agents.outsideClientsAreWorld(ctx) }
 		live := c.Agents.Cluster.WithConfiguration()
 		var objects []byte
 		if options.Cluster, objects, err = clusterInForce(ctx, live); err == nil {

@@ -104,12 +104,11 @@ func (in Recording) Suggest(o suggest.Options) (r suggest.Result, err error) {
 	}
 
 	check := staged.Check{Record: in.Record, Cluster: in.Cluster, StartedAt: startedAt, Namespace: o.Namespace, Staged: in.afterApplying(r, o)}
+	check.ClientsAreWorld = in.outsideClientsAreWorld
 	risks, err := check.Risks(connections)
 	if in.Events == nil { // events have their names in separate DNS answers
 		risks = append(risks, check.UnnamedAddresses(wanted)...)
 	}
-
-	risks = append(risks, in.nodePortWarnings(r.Proposal.AdmitsNodes)...)
 
 	r.Proposal.Warnings = slices.Concat(warnings.Of(warnings.Unread, in.Warnings...), r.Proposal.Warnings, unallowed, denied, risks)
 	r.Warnings = r.Proposal.Warnings.Lines()
@@ -122,20 +121,6 @@ func withoutRepairsOfUsers(r suggest.Result) []k8s.Object {
 	return slices.DeleteFunc(slices.Clone(r.Objects), func(o k8s.Object) bool {
 		return o.Kind == k8s.KindNetworkPolicy && slices.Contains(r.Proposal.Coarse, o.Namespace)
 	})
-}
-
-// nodePortWarnings names the Services of some namespaces whose outside clients count as nodes.
-func (in *Recording) nodePortWarnings(namespaces []string) (list warnings.List) {
-	for _, namespace := range namespaces {
-		for _, service := range in.Cluster.ForwardedServices(namespace) {
-			list.Add(warnings.NodePortClients, service)
-		}
-	}
-
-	if list != nil && in.outsideClientsAreWorld != nil && in.outsideClientsAreWorld() {
-		return nil
-	}
-	return list
 }
 
 // afterApplying returns the policies that the cluster will have with a suggestion and the rest of its directory.

@@ -235,11 +235,6 @@ and Argo CD also runs it when an Application is deleted without its resources.
 {{- $_ := set $settings "keep-local-store" true }}
 {{- end }}
 {{- end }}
-{{- /* An upgrade must not turn this on, because former agents deny that source during the rollout. */}}
-{{- $isNew := and (not $installed) (not .Release.IsUpgrade) }}
-{{- if and .Values.kubeProxy (or $isNew (get $installed "snat-forwarded-clients")) }}
-{{- $_ := set $settings "snat-forwarded-clients" true }}
-{{- end }}
 {{- if eq $store "etcd" }}
 {{- if not (kindIs "slice" (get .Values.agent.settings "etcd-endpoints")) }}
 {{- fail "identityStore is etcd; set agent.settings.etcd-endpoints to a list of URLs, or set another identityStore" }}
@@ -285,7 +280,7 @@ and Argo CD also runs it when an Application is deleted without its resources.
 {{- if not (has (get .Values.agent.settings "chained-mode" | default "audit") (list "audit" "enforce")) }}
 {{- fail "agent.settings.chained-mode must be audit or enforce" }}
 {{- end }}
-{{- $settings = omit $settings "ipam" "routing" "masquerade" "node-probe" "cni-exclusive" "cni-portmap" "snat-forwarded-clients" }}
+{{- $settings = omit $settings "ipam" "routing" "masquerade" "node-probe" "cni-exclusive" "cni-portmap" }}
 {{- else if $wasChained }}
 {{- fail "Weir runs in chained mode, and these values would make it replace the cluster's network; add --reuse-values, or uninstall it first" }}
 {{- else if keys $given | join " " | contains "chained-" }}

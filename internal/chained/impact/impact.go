@@ -16,7 +16,7 @@ import (
 	"github.com/weirnet/weir/internal/conntrack/nfct"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/explain"
@@ -85,6 +85,7 @@ type group struct {
 	server           netip.AddrPort
 	protocol         types.Proto
 	outside, proxied bool
+	forwarded        bool // as in ctmap.Flow
 	hidden, exempt   bool // kube-proxy may hide the client; the programs know that
 }
 
@@ -142,13 +143,14 @@ func (r Reporter) groups() (map[group]int, error) {
 
 		counted[t] = true
 		g := group{
-			client:   t.From.Addr(),
-			server:   t.To,
-			protocol: types.Proto(t.Protocol),
-			outside:  c.Outside,
-			proxied:  flow.Leg == ctmap.Client,
-			hidden:   r.Masquerading.HidesPod(c),
-			exempt:   flow.Exempt,
+			client:    t.From.Addr(),
+			server:    t.To,
+			protocol:  types.Proto(t.Protocol),
+			outside:   c.Outside,
+			forwarded: flow.Forwarded,
+			proxied:   flow.Leg == ctmap.Client,
+			hidden:    r.Masquerading.HidesPod(c),
+			exempt:    flow.Exempt,
 		}
 		groups[g]++
 	}
@@ -168,11 +170,10 @@ func (r Reporter) explain(g group) (explain.Explanation, error) {
 
 	q := result.Answers[0].Explanation.Question
 	q.From.Audit, q.To.Audit = false, false
-	if g.outside && q.From.Identity == identity.ReservedHost { // masqueraded
-		q.From.Name, q.From.Identity = "world", identity.ReservedWorldIPv6
-		if g.client.Is4() {
-			q.From.Identity = identity.ReservedWorldIPv4
-		}
+	client := ipcache.Entry{Identity: q.From.Identity, PrefixIdentity: q.From.PrefixIdentity}.OfClient(g.client, g.outside, g.forwarded)
+	if client.Identity != q.From.Identity {
+		q.From.Name = "world"
+		q.From.Identity, q.From.PrefixIdentity = client.Identity, client.PrefixIdentity
 	}
 	return explain.Explain(r.Explainer.Policies.Index(), q), nil
 }

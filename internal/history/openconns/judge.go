@@ -7,7 +7,7 @@ import (
 	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/flow"
-	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/monitor"
 	"github.com/weirnet/weir/pkg/policy"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
@@ -92,12 +92,8 @@ func (l *Lister) eventOf(g group) (e monitor.Event, client, server *endpoint.Row
 	if g.named != 0 {
 		e.Destination.Identity = g.named
 	}
-	if g.outside && e.Source.Identity == identity.ReservedHost {
-		e.Source.Identity = identity.ReservedWorldIPv6
-		if g.client.Is4() {
-			e.Source.Identity = identity.ReservedWorldIPv4
-		}
-	}
+	source := ipcache.Entry{Identity: e.Source.Identity, PrefixIdentity: e.Source.PrefixIdentity}.OfClient(g.client, g.outside, g.forwarded)
+	e.Source.Identity, e.Source.PrefixIdentity = source.Identity, source.PrefixIdentity
 
 	if g.presumed {
 		e.Flags = flow.Presumed

@@ -36,10 +36,11 @@ type Lister struct {
 
 // group stands for connections that differ only in the client's port.
 type group struct {
-	client                              netip.Addr
-	server                              workload.Frontend
-	named                               identity.NumericIdentity
-	outside, proxied, service, presumed bool
+	client                     netip.Addr
+	server                     workload.Frontend
+	named                      identity.NumericIdentity
+	outside, forwarded         bool // as in ctmap.Flow
+	proxied, service, presumed bool
 }
 
 func groupOf(t nfct.Tuple) group {
@@ -122,7 +123,7 @@ func (l *Lister) groups(calls Calls) (map[group]uint32, error) {
 
 		g := groupOf(actual)
 		g.named = identity.NumericIdentity(f.Named)
-		g.outside = f.Outside
+		g.outside, g.forwarded = f.Outside, f.Forwarded
 		g.proxied = f.Leg == ctmap.Client
 		g.service = f.Service || actual != seen
 		g.presumed = f.Presumed && actual == seen

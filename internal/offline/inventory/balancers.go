@@ -18,17 +18,21 @@ func (inv *Inventory) IsLocalBalancer(service string, addr netip.Addr) bool {
 	return s.Spec.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyLocal && slices.ContainsFunc(s.Status.LoadBalancer.Ingress, hasAddress)
 }
 
-// ForwardedServices returns the Services of a namespace whose outside clients any node may forward to another one.
-func (inv *Inventory) ForwardedServices(namespace string) (names []string) {
+// ForwardedCalls returns a call to each Service whose outside clients any node may masquerade. An empty namespace stands for all.
+func (inv *Inventory) ForwardedCalls(namespace string) (calls []Call) {
 	if inv == nil {
 		return nil
 	}
 
-	for i := range inv.services[namespace] {
-		s := &inv.services[namespace][i]
-		if isExposed(s) && s.Spec.ExternalTrafficPolicy != corev1.ServiceExternalTrafficPolicyLocal {
-			names = append(names, namespace+"/"+s.Name)
+	for _, services := range inv.services {
+		for i := range services {
+			s := &services[i]
+			isForwarded := isExposed(s) && s.Spec.ExternalTrafficPolicy != corev1.ServiceExternalTrafficPolicyLocal
+			if isForwarded && (namespace == "" || namespace == s.Namespace) {
+				name := s.Namespace + "/" + s.Name
+				calls = append(calls, Call{Service: name, targets: inv.targetsOf(name, 0)})
+			}
 		}
 	}
-	return names
+	return calls
 }

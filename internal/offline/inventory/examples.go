@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"slices"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/labels"
@@ -48,6 +50,41 @@ func (x *Examples) Of(call Call) (all []*traffic.Connection) {
 	return all
 }
 
+// OfForwarded returns the connections of a call's outside clients in each family of its Service:
+// as forwarded clients, and as the node that forwards them.
+func (x *Examples) OfForwarded(call Call) (all []*traffic.Connection) {
+	families := x.inventory.service(call.Service).Spec.IPFamilies
+	if families == nil {
+		families = []corev1.IPFamily{corev1.IPv4Protocol}
+	}
+
+	for _, family := range families {
+		isIPv6 := family == corev1.IPv6Protocol
+		world := labels.NameWorldIPv4
+		if isIPv6 {
+			world = labels.NameWorldIPv6
+		}
+
+		for _, from := range []*history.End{
+			{Labels: []string{"reserved:" + world}, Forwarded: true, Anonymous: true},
+			{Labels: []string{"reserved:" + labels.NameRemoteNode}},
+		} {
+			call.Controller = x.ends.Intern(from)
+			for _, c := range x.Of(call) {
+				c.Example.FromPod = ""
+				if isIPv6 {
+					c.IPv6 = true
+					c.Example.FromAddr, c.Example.ToAddr = asIPv6(c.Example.FromAddr), asIPv6(c.Example.ToAddr)
+				}
+				all = append(all, c)
+			}
+		}
+	}
+	return all
+}
+
+func asIPv6(madeUp netip.Addr) netip.Addr { return netip.MustParseAddr("2001:db8::" + madeUp.String()) }
+
 // LookupsFor returns the connections of a call's client to the cluster's name servers.
 func (x *Examples) LookupsFor(call Call) []*traffic.Connection {
 	const namespace = "kube-system"
@@ -84,7 +121,7 @@ func (x *Examples) setOutside(row *history.Row, call Call) {
 	row.Example.ToAddr = addr
 	if addr.Is6() {
 		row.IPv6 = true
-		row.Example.FromAddr = netip.MustParseAddr("2001:db8::" + row.Example.FromAddr.String())
+		row.Example.FromAddr = asIPv6(row.Example.FromAddr)
 	}
 }
 

@@ -39,6 +39,9 @@ type Check struct {
 	Engine          string // another plugin that enforces the NetworkPolicies; the Record has its blocked calls as denied
 	Namespace       string // of the pods whose policies count; empty: all
 	SkipOpen        bool   // the caller lists the open connections itself, except those that Result.Supersedes
+
+	// ClientsAreWorld reports whether no node takes an outside client for a node today. It may be nil.
+	ClientsAreWorld func() bool
 }
 
 // Result lists what would end.

@@ -1,6 +1,7 @@
 package staged
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -23,11 +24,12 @@ import (
 // Risks warns of what the staged policies may cut although no recorded connection shows it. It does not need InForce.
 func (q Check) Risks(recorded []*traffic.Connection) (warnings.List, error) {
 	denied, err := q.deniedCalls(recorded)
+	asNodes, errClients := q.clientsAsNodes(recorded)
 	unseen := slices.Concat(
 		q.Cluster.Unseen(recorded, q.Namespace),
 		q.Cluster.UnseenStarts(recorded, q.Namespace, q.Record.Summary(q.Namespace).From, q.StartedAt),
 	)
-	return slices.Concat(denied, q.missingNamespaces(), q.forCoarseNamespaces(unseen)), err
+	return slices.Concat(denied, asNodes, q.missingNamespaces(), q.forCoarseNamespaces(unseen)), cmp.Or(err, errClients)
 }
 
 func (q Check) covers(namespace string) bool { return q.Namespace == "" || q.Namespace == namespace }

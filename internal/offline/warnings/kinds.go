@@ -50,10 +50,10 @@ const (
 	AnyLookup
 	WidensIsolated
 	WidenedByNamespace
-	NodePortClients
 
 	// A call may fail.
 
+	ClientsAsNodes
 	Unjudged
 	UnseenLabels
 	NothingAllowed
@@ -187,9 +187,9 @@ var headings = map[Kind]heading{
 		"the policies of these namespaces also open pods that your own policies isolate",
 		WideningAdvice,
 	},
-	NodePortClients: {
-		"kube-proxy gives the clients of a node port a node's address, so the rule for nodes admits them even without a rule for the world",
-		"externalTrafficPolicy: Local prevents that, for these and later Services",
+	ClientsAsNodes: {
+		"the outside clients of these Services pass only as nodes, and will be cut when they count as world",
+		"if you want them, allow the entity world on the ports of the backends",
 	},
 	Unjudged: {problem: "may not be allowed"},
 	NothingAllowed: {
@@ -252,6 +252,7 @@ var titles = map[Kind]string{
 	MissingNamespace:   "kubectl apply fails without the namespaces",
 	ConfiguredCall:     "configured calls would be denied",
 	ClosedBackend:      "calls to routed backends would be denied",
+	ClientsAsNodes:     "outside clients would be cut without a rule for world",
 	NotRun:             "workloads have no rules, because they did not run",
 	IdleCronJob:        "CronJobs without a recorded call",
 	UnnamedAddress:     "addresses without a name may move",

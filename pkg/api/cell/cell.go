@@ -31,9 +31,8 @@ type Config struct {
 	Exclusive   bool         // disable the other CNI configurations
 	Kubernetes  bool         // a kubelet starts the pods
 
-	NodePorts     bool // Weir serves them
-	SNATForwarded bool // as in conditions.Conditions
-	Chained       bool // another plugin connects the pods, so Weir has no network of its own
+	NodePorts bool // Weir serves them
+	Chained   bool // another plugin connects the pods, so Weir has no network of its own
 
 	Log *logging.Log
 }

@@ -132,7 +132,7 @@ func (m asked) peerPodAt(addr netip.Addr) string {
 func (c Config) newHandlers(m asked, explainer why.Explainer, denials *opendenials.Tracker) handlers {
 	pods, predicting := explainer.Pods, explainer
 	predicting.SourceStates = m.Source.Sources
-	predicting.Frontends = &why.Frontends{Full: c.NodePorts, SNATForwarded: c.SNATForwarded, Chained: c.Chained, HandsOver: m.handsOver,
+	predicting.Frontends = &why.Frontends{Full: c.NodePorts, SNATForwarded: c.besideKubeProxy(), Chained: c.Chained, HandsOver: m.handsOver,
 		Balances: func(f workload.Frontend) bool { _, ok := m.Balancer.BackendsOf(f); return ok }}
 	shown := &endpointapi.Endpoints{Manager: m.Endpoints, Attachments: m.Attachments, Words: m.Maps.Config, Counted: m.Counters, Rule: m.Policies.Rule}
 	leases := api.Leases{PodLeases: m.Leases, AwaitPod: c.podWaiter(m)}
@@ -221,29 +221,13 @@ type looked struct {
 }
 
 func (c Config) sharedServices(m looked) (out []loadbalancer.Service) {
-	if c.SNATForwarded || c.masqueradesClients() || len(m.Cluster.Nodes()) > 1 {
+	if c.besideKubeProxy() || len(m.Cluster.Nodes()) > 1 {
 		out, _ = m.Balancer.ListExposed()
 	}
 	return out
 }
 
-// masqueradesClients reports whether kube-proxy gives outside clients the addresses of nodes.
-func (c Config) masqueradesClients() bool { return c.Kubernetes && !c.NodePorts && !c.SNATForwarded }
-
-// otherNode returns the field of that name of conditions.Conditions.
-func (c Config) otherNode(rows *tables.Tables) func() *workload.Node {
-	if !c.masqueradesClients() {
-		return nil
-	}
-	return func() *workload.Node {
-		for n := range rows.Nodes.All(rows.DB.ReadTxn()) {
-			if !n.APIServer && n.Name != c.NodeName {
-				return n
-			}
-		}
-		return nil
-	}
-}
+func (c Config) besideKubeProxy() bool { return c.Kubernetes && !c.NodePorts }
 
 func (m looked) hostPolicy() *policy.SelectorPolicy {
 	if view, err := m.Host.View(); err == nil && !view.Audit { // the enforcer reports a failure
@@ -268,8 +252,7 @@ func (c Config) newConditions(m looked) *conditions.Conditions {
 	return &conditions.Conditions{
 		Log: m.Log, Warnings: m.Warnings, Mode: c.Mode, Endpoints: m.Endpoints, Policies: m.Policies, Addresses: m.Addresses, Maps: m.Maps,
 		SourceDir: c.SourceDir, StateDirs: dirs, KubeletPods: pods, Pools: pools, Exhausted: m.Leases.Exhausted, AuditIsMeant: c.Chained,
-		SharedServices: func() []loadbalancer.Service { return c.sharedServices(m) }, HostPolicy: m.hostPolicy, SNATForwarded: c.SNATForwarded,
-		OtherNode:     c.otherNode(m.Tables),
+		SharedServices: func() []loadbalancer.Service { return c.sharedServices(m) }, HostPolicy: m.hostPolicy, KubeProxy: c.besideKubeProxy(),
 		OutdatedProxy: m.Proxy.OutdatedWarnings,
 	}
 }

@@ -5,6 +5,7 @@
 // The table drops packets with a forged pod address as their source, and masquerades the
 // packets that pods send to the outside. Beside kube-proxy, it gives forwarded clients a source
 // without rights, and ends routing loops. With encryption it drops plaintext between nodes.
+// In chained mode it only lowers the TTL of the clients that the node masquerades.
 // Rules.Apply puts the table in force, and List shows whether somebody has changed it.
 // Only the deprecated functions of text.go run nft; the tests compare the table with theirs.
 //

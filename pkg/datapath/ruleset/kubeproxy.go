@@ -110,12 +110,9 @@ func (b *builder) clampMSS(t Tunnel) {
 
 // onlyDestinationTranslated matches the flows that kube-proxy or portmap translates and will not masquerade.
 func onlyDestinationTranslated() nft.Exprs {
-	const (
-		portmapMark = 0x2000
-		statusDNAT  = 0x20
-	)
+	const portmapMark = 0x2000
 	return slices.Concat(
-		nft.Exprs{&expr.Ct{Key: expr.CtKeySTATUS, Register: 1}}.And(hostOrder.PutUint32(statusDNAT)).IsNot(0, 0, 0, 0),
+		connectionStatus(statusDNAT).IsNot(0, 0, 0, 0),
 		nft.Meta(expr.MetaKeyMARK).And(hostOrder.PutUint32(kubeProxyMark|portmapMark)).Is(0, 0, 0, 0))
 }
 

@@ -38,6 +38,7 @@ type Rules struct {
 
 	Learning  Learning
 	KubeProxy KubeProxy
+	Chained   Chained
 	Plaintext Plaintext
 	Egress    Egress
 }
@@ -62,7 +63,7 @@ type Tunnel struct {
 // Empty reports whether no table is needed. A routing loop alone is no reason to demand nftables.
 func (r Rules) Empty() bool {
 	return len(r.Guarded) == 0 && r.Tunnel.Device == "" && !r.Masquerade && !r.Shortcut &&
-		len(r.KubeProxy.Sources) == 0 && len(r.Plaintext.Pods) == 0
+		len(r.KubeProxy.Sources) == 0 && len(r.Plaintext.Pods) == 0 && !r.Chained.Enforces
 }
 
 // Apply makes r the content of the table. Empty rules remove the table.

@@ -212,7 +212,7 @@ func (c Config) newNode(lc cell.Lifecycle, rows *tables.Tables, ips *ipcache.IPC
 // on the node, except links and routes of pods. They can only be listed and undone.
 func (c Config) Upkeep() []upkeep.Step {
 	if c.Chained {
-		return nil
+		return cluster.New(c.Routing, nil, nil, nil).ForeignSteps()
 	}
 	return c.upkeep(nil, cluster.New(c.Routing, nil, nil, nil))
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
-// chainedModule only gives identities to the addresses of nodes and pods. It has no step that
-// changes the node.
+// chainedModule gives identities to the addresses of nodes and pods, and under enforcement
+// to the clients that the node masquerades.
 func (c Config) chainedModule() startup.Module {
 	return startup.Module{
 		ID: "node", Does: "identities of nodes and their pods",
@@ -27,11 +27,11 @@ func newEmptyLeases(rows *tables.Tables) (*ipam.PodLeases, error) {
 }
 
 func newChainedKeeper(nodes *cluster.Cluster, warnings *health.Registry, log *slog.Logger) *upkeep.Keeper {
-	return upkeep.New(log, warnings, nodes.ForeignStep())
+	return upkeep.New(log, warnings, nodes.ForeignSteps()...)
 }
 
 func startChained(ctx context.Context, m nodes) error {
-	if _, err := m.Cluster.ForeignStep().Ensure(ctx); err != nil {
+	if _, err := m.Cluster.ForeignSteps()[0].Ensure(ctx); err != nil {
 		return err
 	}
 	return m.Node.Start(ctx)

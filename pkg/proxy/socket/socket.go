@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/pkg/types"
 )
 
 const dialTimeout = 30 * time.Second
@@ -23,14 +25,15 @@ type Socket interface {
 	Close() error
 }
 
-// option is a socket option, by its level and name for IPv4 and for IPv6.
-type option [2]struct{ level, name int }
+// option is a socket option, by its level, name and value for IPv4 and for IPv6.
+type option [2]struct{ level, name, value int }
 
 var (
-	transparent  = option{{unix.SOL_IP, unix.IP_TRANSPARENT}, {unix.SOL_IPV6, unix.IPV6_TRANSPARENT}}
-	originalDest = option{{unix.SOL_IP, unix.IP_RECVORIGDSTADDR}, {unix.SOL_IPV6, unix.IPV6_RECVORIGDSTADDR}}
-	reuseAddress = option{{unix.SOL_SOCKET, unix.SO_REUSEADDR}, {unix.SOL_SOCKET, unix.SO_REUSEADDR}}
-	portLater    = option{{unix.SOL_IP, unix.IP_BIND_ADDRESS_NO_PORT}, {unix.SOL_IP, unix.IP_BIND_ADDRESS_NO_PORT}}
+	transparent  = option{{unix.SOL_IP, unix.IP_TRANSPARENT, 1}, {unix.SOL_IPV6, unix.IPV6_TRANSPARENT, 1}}
+	originalDest = option{{unix.SOL_IP, unix.IP_RECVORIGDSTADDR, 1}, {unix.SOL_IPV6, unix.IPV6_RECVORIGDSTADDR, 1}}
+	reuseAddress = option{{unix.SOL_SOCKET, unix.SO_REUSEADDR, 1}, {unix.SOL_SOCKET, unix.SO_REUSEADDR, 1}}
+	portLater    = option{{unix.SOL_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1}, {unix.SOL_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1}}
+	forwardedTTL = option{{unix.SOL_IP, unix.IP_TTL, types.ForwardedTTL}, {unix.SOL_IPV6, unix.IPV6_UNICAST_HOPS, types.ForwardedTTL}}
 )
 
 // enable returns a Control function for package net.
@@ -42,7 +45,7 @@ func enable(options ...option) func(string, string, syscall.RawConn) error {
 		}
 		controlErr := c.Control(func(fd uintptr) {
 			for _, o := range options {
-				err = errors.Join(err, unix.SetsockoptInt(int(fd), o[family].level, o[family].name, 1))
+				err = errors.Join(err, unix.SetsockoptInt(int(fd), o[family].level, o[family].name, o[family].value))
 			}
 		})
 		return errors.Join(controlErr, err)
@@ -90,20 +93,25 @@ func Listen() ([]Socket, error) {
 
 // Dial connects to server over "tcp" or "udp" from the client's address and port. If that
 // fails, it tries another port: the tuple may still be in use here or in the kernel's flows.
-func Dial(ctx context.Context, network string, client, server netip.AddrPort) (net.Conn, error) {
+// The programs judge that connection anew, so it gets the TTL of a forwarded client if isWorld says so.
+func Dial(ctx context.Context, network string, client, server netip.AddrPort, isWorld func() bool) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	dial := func(from netip.AddrPort) (net.Conn, error) {
+	dial := func(from netip.AddrPort, further ...option) (net.Conn, error) {
 		if network == "udp" { // without reuse, so that no two sockets compete for an answer
-			d := net.Dialer{Control: enable(transparent)}
+			d := net.Dialer{Control: enable(append(further, transparent)...)}
 			return d.DialUDP(ctx, network, from, server)
 		}
-		d := net.Dialer{Control: enable(transparent, reuseAddress, portLater)}
+		d := net.Dialer{Control: enable(append(further, transparent, reuseAddress, portLater)...)}
 		return d.DialTCP(ctx, network, from, server)
 	}
 	c, err := dial(client)
 	if err != nil && ctx.Err() == nil && !errors.Is(err, unix.EHOSTUNREACH) && !errors.Is(err, unix.ENETUNREACH) {
-		c, err = dial(netip.AddrPortFrom(client.Addr(), 0))
+		var further []option
+		if isWorld() {
+			further = []option{forwardedTTL}
+		}
+		c, err = dial(netip.AddrPortFrom(client.Addr(), 0), further...)
 	}
 	if err != nil {
 		return nil, err

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
+/* The origin of a flow's initiator. Its entry keeps that, because a reply does not show it. */
+#pragma once
+#include "packet.h"
+
+_Static_assert(ORIGIN_OUTSIDE == 1 && CT_FORWARDED == CT_OUTSIDE * ORIGIN_FORWARDED, "the flags hold the bits of an origin");
+
+static __always_inline bool is_outside(const struct packet *p)
+{
+	return p->origin & ORIGIN_OUTSIDE;
+}
+
+static __always_inline __u8 origin_of(const struct ct_entry *e)
+{
+	return e->flags / CT_OUTSIDE & (ORIGIN_OUTSIDE | FORWARDED_BIT);
+}
+
+/* CT_FORWARDED if the packet has ORIGIN_FORWARDED, else 0. */
+static __always_inline __u32 forwarded_flag(const struct packet *p)
+{
+	return (p->origin & FORWARDED_BIT) * CT_OUTSIDE;
+}
