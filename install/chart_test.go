@@ -15,6 +15,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	agent "github.com/weirnet/weir/daemon/cmd"
+	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/version"
@@ -32,7 +33,7 @@ apiServer: {host: "2001:db8::1"}
 masquerade: false
 ipam: cluster-pool
 identityStore: crd
-operator: {taints: true, tolerations: [{key: dedicated, operator: Exists}]}
+operator: {tolerations: [{key: dedicated, operator: Exists}]}
 metrics: {enabled: true, flows: true}
 relay: {enabled: true, serverSecret: clients, historyClaim: history}
 ui: {enabled: true, allowFrom: [default/app=login], hosts: [ops.example.com], tlsSecret: ui}
@@ -136,9 +137,23 @@ func TestWrongValuesAreRefusedByName(t *testing.T) {
 
 // helm upgrade --reuse-values lacks the values that the former chart did not have. A null removes a value in the same way.
 func TestTheValuesOfTheFormerChartAreEnough(t *testing.T) {
-	const former = `{rbac: null, routing: null, hostPolicy: null, ipam: null, identityStore: null, agent: {healthPort: null}, operator: {taints: null}, metrics: {flowsPort: null, flows: `
+	const former = `{rbac: null, routing: null, hostPolicy: null, ipam: null, identityStore: null, agent: {healthPort: null}, metrics: {flowsPort: null, flows: `
 	assert.Equal(t, mustRender(t, ""), mustRender(t, former+"null}}"))
 	assert.Equal(t, mustRender(t, "metrics: {flows: true}"), mustRender(t, former+"true}}"))
+}
+
+func TestTheStoredValueOfTaintsIsAcceptedAndChangesNothing(t *testing.T) {
+	assert.Equal(t, mustRender(t, ""), mustRender(t, "operator: {taints: false}"))
+}
+
+func TestThePodsThatOpenANodeTolerateItsStartupTaints(t *testing.T) {
+	for _, template := range []string{"agent.yaml", "proxy.yaml", "operator.yaml", "uninstall-hook.yaml"} {
+		out, err := render(t, "{chained: {enabled: true, uninstallHook: always}, agent: {tolerations: []}}", "--show-only=templates/"+template)
+		require.NoError(t, err, out)
+		for _, key := range []string{objects.AutoscalerTaint, objects.KarpenterTaint, objects.KubeletTaint} {
+			assert.Contains(t, out, "{key: "+key+", operator: Exists}", template)
+		}
+	}
 }
 
 func TestOnlyOwnKindsNeedKubernetes131(t *testing.T) {

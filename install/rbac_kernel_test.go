@@ -42,7 +42,7 @@ func TestG20_TheTokenOfAnAgentChangesOnlyOwnKindsAndReadsNoSecret(t *testing.T) 
 	for _, request := range []string{
 		"get secrets other", "list secrets", "watch secrets", "create secrets", "list configmaps", "create serviceaccounts/token", "impersonate users",
 		"create pods", "patch pods", "patch pods/status", "delete pods", "create pods/exec", "get pods/exec", "get pods/log",
-		"patch nodes", "patch nodes/status", "get nodes/proxy", "patch namespaces", "update services", "create endpointslices.discovery.k8s.io",
+		"delete nodes", "get nodes/proxy", "patch namespaces", "update services", "create endpointslices.discovery.k8s.io",
 		"delete networkpolicies.networking.k8s.io", "update ciliumnetworkpolicies.cilium.io", "patch daemonsets.apps weir",
 		"create clusterrolebindings.rbac.authorization.k8s.io", "update validatingwebhookconfigurations.admissionregistration.k8s.io other",
 		"patch customresourcedefinitions.apiextensions.k8s.io other", "delete customresourcedefinitions.apiextensions.k8s.io ciliumnetworkpolicies.cilium.io",
@@ -50,6 +50,10 @@ func TestG20_TheTokenOfAnAgentChangesOnlyOwnKindsAndReadsNoSecret(t *testing.T) 
 		assert.False(t, may(t, s, "weir", request), "the agent may %s", request)
 		assert.False(t, may(t, s, "weir-operator", request), "the operator may %s", request)
 	}
+	for _, request := range []string{"patch nodes", "patch nodes/status"} { // the operator removes the startup taints
+		assert.False(t, may(t, s, "weir", request), "the agent may %s", request)
+	}
+	assert.False(t, may(t, s, "weir-operator", "update mutatingwebhookconfigurations.admissionregistration.k8s.io weir"), "only chained enforcement needs it")
 
 	// The list above cannot be complete, so all rights that the agent has beyond those of any account are checked too.
 	rights := func(account string) map[string]bool {

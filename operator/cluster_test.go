@@ -58,7 +58,7 @@ type cluster struct {
 func startCluster(t *testing.T, env *testutils.Env) cluster {
 	c := cluster{Server: apiserver.Start(t, apiserver.Options{Netns: env.Path()}), T: t, netns: env.Path()}
 	chart, err := exec.CommandContext(t.Context(), apiserver.Program("helm"), "template", "weir", "../install/chart", "--namespace=kube-system",
-		"--kube-version=1.34.0", "--set=ipam=cluster-pool,identityStore=crd,operator.taints=true").CombinedOutput()
+		"--kube-version=1.34.0", "--set=ipam=cluster-pool,identityStore=crd").CombinedOutput()
 	require.NoError(t, err, "%s", chart)
 	c.Apply(string(chart))
 	c.must("DELETE", "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations/weir", "") // no pod serves it

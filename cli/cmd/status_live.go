@@ -30,10 +30,42 @@ func (l *liveCluster) awaitStatuses(ctx context.Context, limit time.Duration) ([
 	deadline := time.Now().Add(limit)
 	for {
 		nodes, err := l.statuses(ctx)
-		ready := err == nil && !slices.ContainsFunc(nodes, func(n remote.NodeStatus) bool { return n.Status == nil || !n.Status.Ready })
+		ready := err == nil && !slices.ContainsFunc(nodes, isStarting)
 		if ready || kubeclient.IsForbidden(err) || time.Now().After(deadline) || !wait.Sleep(ctx, liveStatusPoll) {
 			return nodes, err
 		}
+	}
+}
+
+// heldWarning names a node's startup taint in its status. No agent raises it, because only the API server knows the taint.
+const heldWarning = "node-held"
+
+func isStarting(n remote.NodeStatus) bool {
+	return n.Status == nil || !n.Status.Ready || slices.ContainsFunc(n.Status.Components, func(c gen.Component) bool { return c.Name == heldWarning })
+}
+
+// noteStartupTaint says that a node takes no pods, if it has the key of such a taint.
+func noteStartupTaint(n *remote.NodeStatus, key string) {
+	if key == "" {
+		return
+	}
+
+	held := "the taint " + key + " keeps pods off the node until the operator sees its agent ready"
+	release := fmt.Sprintf("to admit pods without that, run: kubectl taint node %s %s-", n.Node, key)
+	if n.Status == nil {
+		n.Problem += "; " + held + "; " + release
+		return
+	}
+
+	n.Status.Components = append(n.Status.Components, gen.Component{
+		Name:    heldWarning,
+		State:   gen.StateWarning,
+		Breaks:  gen.BreaksPods,
+		Message: held,
+		Next:    "mend the agent's other warnings, and check that weir-operator runs; " + release,
+	})
+	if n.Status.Verdict == gen.StateOk {
+		n.Status.Verdict, n.Status.Summary = gen.StateWarning, heldWarning+": "+held
 	}
 }
 
@@ -59,6 +91,7 @@ func (l *liveCluster) statuses(ctx context.Context) ([]remote.NodeStatus, error)
 			if err != nil {
 				nodes[i].Problem = printable(err.Error())
 			}
+			noteStartupTaint(&nodes[i], node.StartupTaint)
 			return ctx.Err()
 		})
 	}

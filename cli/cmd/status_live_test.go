@@ -14,7 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"sigs.k8s.io/yaml"
 
+	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/internal/kubeclient"
+	"github.com/weirnet/weir/cli/remote"
 )
 
 // clusterWithAgents returns the kubeconfig of a server whose agents never answer. Without nodes it forbids to list them.
@@ -62,8 +64,20 @@ func TestTheAgentOfANodeThatHasLeftIsNotAsked(t *testing.T) {
 	}
 }
 
+func TestAHeldNodeIsNotWellAlthoughItsAgentIs(t *testing.T) {
+	n := remote.NodeStatus{Node: "n1", Status: &gen.Status{Ready: true, Verdict: gen.StateOk}}
+	noteStartupTaint(&n, "")
+	require.NoError(t, exitOf(n.Status))
+	require.False(t, isStarting(n))
+
+	noteStartupTaint(&n, "readiness.k8s.io/weir")
+	assert.ErrorIs(t, exitOf(n.Status), errNo)
+	assert.Equal(t, gen.StateWarning, n.Status.Verdict)
+	assert.True(t, isStarting(n), "--wait waits for the operator too")
+}
+
 func TestTheStatusTellsWhyANodeGivesNoAnswer(t *testing.T) {
-	const nodes = `{metadata: {name: lacking}}, {metadata: {name: slow}},
+	const nodes = `{metadata: {name: lacking}, spec: {taints: [{key: readiness.k8s.io/weir}]}}, {metadata: {name: slow}},
 {metadata: {name: dead}, status: {conditions: [{type: Ready, status: Unknown}]}},
 {metadata: {name: serverless, labels: {eks.amazonaws.com/compute-type: fargate}}}`
 	config := clusterWithAgents(t, nodes, map[string]string{"dead": "False", "slow": "True"})
@@ -76,6 +90,7 @@ func TestTheStatusTellsWhyANodeGivesNoAnswer(t *testing.T) {
 
 	text := strings.Join(strings.Fields(out.String()), " ")
 	assert.Contains(t, text, "== lacking: unknown: no agent runs on the node")
+	assert.Contains(t, text, "kubectl taint node lacking readiness.k8s.io/weir-")
 	assert.Contains(t, text, "weir-slow: no answer within 1s")
 	assert.Contains(t, text, "weir-dead: no answer, and the node's kubelet has stopped reporting")
 	assert.Contains(t, text, "nodes that cannot run an agent: serverless")

@@ -40,7 +40,7 @@ masquerade: true
 # Roll out stack before you return to a version without this value; see docs/outside-traffic.md.
 outsideTraffic: stack
 
-# Policies with a nodeSelector: "off", audit or enforce; see docs/host-policy.md.
+# Policies with a nodeSelector: "off" refuses them; or audit, or enforce. See docs/host-policy.md.
 # Roll out "off" before you return to a version without this value. Otherwise the nodes are locked out until they reboot.
 hostPolicy: "off"
 
@@ -80,7 +80,6 @@ proxy:
 
 operator:
   replicas: 1
-  taints: false     # remove the taint node.weir.net/agent-not-ready from a Node once its agent is ready
   webhookPort: 9443 # on the node's addresses
   webhookFailurePolicy: Ignore # Fail: nobody can create or change a policy while no operator answers
   healthPort: 9881  # on the node's loopback address

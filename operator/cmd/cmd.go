@@ -39,7 +39,7 @@ type operator struct {
 	metricsAddr, flowsSecret, ownerRole string
 	metrics                             metrics
 	crds, ownKinds, taints, elect       bool
-	audit                               bool
+	audit, enforce                      bool
 	loadBalancer                        bool
 	egressGateway                       bool
 	speakerSecret                       string
@@ -67,14 +67,15 @@ func New() *cobra.Command {
 	f.StringVar(&o.kubeconfig, "kubeconfig", "", "file with the API server's address and credentials; empty: use the pod's service account")
 	f.BoolVar(&o.crds, "crds", true, "install and upgrade the CRDs")
 	f.BoolVar(&o.ownKinds, "own-kinds", false, "look after the kinds of weir.net; agents with identity-store=crd or ipam=cluster-pool need it")
-	f.BoolVar(&o.taints, "taints", false, "remove the taint node.weir.net/agent-not-ready from a Node once its agent is ready")
+	f.BoolVar(&o.taints, "taints", false, "remove a Node's startup taint once its agent is ready; while chained agents enforce, also give that taint to new Nodes")
+	f.BoolVar(&o.enforce, "enforce", false, "the agents have chained-mode enforce")
 	f.BoolVar(&o.audit, "audit", false, "the agents have chained-mode audit; without --enforce-namespaces, the webhook only warns, and other products' CRDs and policies are left alone")
 	f.StringSliceVar(&o.enforceNamespaces, "enforce-namespaces", nil, "with --audit, the agents' chained-enforce-namespaces")
 	f.BoolVar(&o.elect, "leader-elect", true, "run the controllers of --own-kinds, --taints and --load-balancer in only one replica at a time")
 	f.StringVar(&o.ownerRole, "owner-role", "", "with --own-kinds or --taints, a ClusterRole whose deletion also deletes the Lease and all kinds of weir.net but WeirPool; empty: none")
 	f.DurationVar(&o.gcAfter, "gc-after", 5*time.Minute, "how long a Node or Pod must have been gone before its objects are deleted; an unused identity stays 3 times as long, and its number 12 times more")
 	f.StringVar(&o.webhookAddr, "webhook-addr", ":9443", "address of the webhook, whose path is /validate; empty: no webhook")
-	f.StringVar(&o.certificates.Configuration, "webhook-configuration", "weir", "ValidatingWebhookConfiguration whose caBundle is kept up to date")
+	f.StringVar(&o.certificates.Configuration, "webhook-configuration", "weir", "name of the webhook configurations whose caBundle is kept up to date")
 	f.StringVar(&o.certificates.Secret, "webhook-secret", "weir-operator-webhook", "existing Secret in which the webhook's certificate is kept")
 	f.StringVar(&o.certificates.Namespace, "namespace", "kube-system", "namespace of the Secrets, the Lease and the agents' pods")
 	f.StringVar(&o.healthAddr, "health-addr", "127.0.0.1:9234", "address of /healthz and /readyz; empty: none")
@@ -85,6 +86,7 @@ func New() *cobra.Command {
 	f.BoolVar(&o.egressGateway, "egress-gateway", false, "install the CRD of CiliumEgressGatewayPolicy, and report refused ones by Events")
 	f.IntVar(&o.historyDays, "history-days", 0, "give each agent a WeirHistory, and keep the history of departed nodes for this many days; agents with history-copy need it")
 	f.StringVar(&o.historyRole, "history-owner-role", "", "with --history-days, a ClusterRole whose deletion also deletes all WeirHistories; empty: none")
+	c.MarkFlagsMutuallyExclusive("audit", "enforce")
 	c.CompletionOptions.DisableDefaultCmd = true
 	c.AddCommand(newCerts(), newCollect(), newUninstall())
 	return c
@@ -164,6 +166,9 @@ func (o *operator) run(ctx context.Context) error {
 			handler = webhook.Adviser
 		}
 		mux.HandleFunc("POST /validate", handler(o.metrics.countReview))
+		if err := o.taintNewNodes(mux, config); err != nil {
+			return err
+		}
 		g.Go(o.keep(ctx, "certificate", period, o.certificates.Sync))
 		g.Go(o.serve(ctx, "--webhook-addr", &http.Server{Addr: o.webhookAddr, Handler: mux, TLSConfig: &tls.Config{GetCertificate: o.certificates.Get}}))
 	}

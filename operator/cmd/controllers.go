@@ -68,7 +68,7 @@ func (o *operator) controllers(ctx context.Context, client *k8s.Client) {
 		run("owners", period, func(ctx context.Context) error { return o.setOwners(ctx, client) })
 	}
 	if o.taints {
-		run("taints", glance, taints.New(ctx, &group, client, o.certificates.Namespace).Sync)
+		run("taints", glance, taints.New(ctx, &group, client, o.taintConfig()).Sync)
 	}
 	if o.loadBalancer {
 		run("load-balancer", glance, o.newPools(ctx, &group, client).Sync)

@@ -8,7 +8,7 @@
 // # Neighbours
 //
 // The parts are operator/certs, operator/crds, operator/webhook and operator/status. The
-// replica that operator/leader elects also runs operator/gc, operator/ipam and operator/taints.
+// replica that operator/leader elects also runs operator/gc, operator/ipam and the controller of operator/taints.
 //
 // # Rules
 //

@@ -59,11 +59,12 @@ func newUninstall() *cobra.Command {
 				err := cleanNodes(c.Context(), daemonSets)
 				if err == nil {
 					stopCleanup(c.Context(), daemonSets, min(time.Until(end), 20*time.Second))
-					return nil
+					return freeNodes(c.Context(), config, end)
 				}
 				if time.Now().After(end) || !wait.Sleep(c.Context(), time.Second) {
-					return fmt.Errorf(`%w; see "kubectl -n %s get pods -o wide -l app.kubernetes.io/name=weir-uninstall", `+
+					err = fmt.Errorf(`%w; see "kubectl -n %s get pods -o wide -l app.kubernetes.io/name=weir-uninstall", `+
 						`then repeat "helm uninstall", or add --no-hooks to leave those nodes as they are`, err, namespace)
+					return errors.Join(err, freeNodes(c.Context(), config, end))
 				}
 			}
 		},

@@ -1,19 +1,22 @@
-// Package taints opens a node for pods once its agent is ready.
+// Package taints keeps pods off a new node until its agent is ready.
 //
-// # What
-//
-// If the agent's pod on a Node is ready, the controller removes the taint
-// node.weir.net/agent-not-ready, and turns a condition NetworkUnavailable to False.
+// In chained mode, the other plugin makes a node ready, and connects its pods without Weir. So while anything is enforced,
+// each new Node that will get an agent has a NoSchedule taint. Admit adds it as the Node is created, because the scheduler
+// can be faster than any controller. In every mode, the Controller removes the startup taints of internal/objects once the
+// agent's pod is ready.
 //
 // # Neighbours
 //
-// The kubelet sets the taint, by registerWithTaints. operator/cmd calls Sync in the leader.
+// operator/webhook calls Admit in every replica. operator/cmd calls Sync in the leader, and FreeAll at an uninstall.
+// A chained agent that enforces is ready only while the runtime's CNI configuration has Weir.
 //
 // # Rules
 //
-// It never sets a taint, so a failing agent evicts nothing. A write fails if the Node has changed.
+// A Node must be able to join without the operator, so the API server ignores a failure of the webhook. The Controller
+// then adds the taint, but only to a Node that is not older than the webhook's configuration, and only once. So an agent that
+// fails later closes no node, and an administrator can remove the taint. A write fails if the Node has changed.
 //
 // # Try it
 //
-//	go test ./operator
+//	go test ./operator/taints
 package taints

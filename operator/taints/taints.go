@@ -3,75 +3,206 @@ package taints
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/weirnet/weir/pkg/k8s"
 )
 
 const (
-	taint  = "node.weir.net/agent-not-ready"
 	agents = "app.kubernetes.io/name=weir"
+
+	// rereadAfter is the time after which Sync reads the DaemonSet again, although no Node and no pod has changed.
+	rereadAfter = 5 * time.Second
+
+	// formerPodWait is the time in which a kubelet corrects the status of a pod that a former machine of its name has left.
+	formerPodWait = time.Minute
 )
 
-type node struct {
+// Mode says what the agents do.
+type Mode int
+
+// The modes.
+const (
+	OwnNetwork Mode = iota // Weir is the CNI plugin, so only kubelets set a taint
+	Audit                  // chained, and nothing is enforced: no node waits
+	Enforce                // chained, and some or all namespaces are enforced: new nodes wait
+)
+
+// Config of a Controller.
+type Config struct {
+	Mode          Mode
+	Namespace     string // of the agents
+	Configuration string // with Enforce, the MutatingWebhookConfiguration that leads to Admit
+}
+
+type agentPod struct {
 	metav1.ObjectMeta `json:"metadata"`
 	Spec              struct {
-		Taints []corev1.Taint `json:"taints"`
+		NodeName string `json:"nodeName"`
 	} `json:"spec"`
 	Status struct {
-		Conditions []map[string]any `json:"conditions"` // they are written back as they were
+		Conditions []corev1.PodCondition `json:"conditions"`
 	} `json:"status"`
 }
 
-// Remover is the controller.
-type Remover struct {
-	resource k8s.Resource[node]
-	nodes    *k8s.Cache[node]
-	pods     *k8s.Cache[corev1.Pod]
+func (p agentPod) isReady() bool {
+	return p.DeletionTimestamp == nil && slices.ContainsFunc(p.Status.Conditions, func(c corev1.PodCondition) bool {
+		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
+	})
 }
 
-// New starts the caches in the group. The pods of the agents are in the namespace.
-func New(ctx context.Context, group *sync.WaitGroup, c *k8s.Client, namespace string) *Remover {
-	nodes := k8s.At[node](c, "/api/v1/nodes")
-	return &Remover{nodes, nodes.Cache(ctx, group), k8s.At[corev1.Pod](c, "/api/v1/namespaces/"+namespace+"/pods").Selected(agents).Cache(ctx, group)}
+// Controller adds and removes the startup taints.
+type Controller struct {
+	Config
+	client *k8s.Client
+	nodes  *k8s.Cache[node]
+	pods   *k8s.Cache[agentPod]
+
+	noticed  map[types.UID]time.Time // when Sync first saw each Node
+	revision uint64                  // of the caches, at the last Sync without an error
+	synced   time.Time
 }
 
-// Sync opens the nodes whose agents are ready.
-func (r *Remover) Sync(ctx context.Context) error {
-	nodes, errNodes := r.nodes.All()
-	pods, errPods := r.pods.All()
-	errs, ready := []error{errNodes, errPods}, map[string]bool{}
-	for _, p := range pods {
-		if p.DeletionTimestamp == nil && slices.ContainsFunc(p.Status.Conditions, func(c corev1.PodCondition) bool {
-			return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
-		}) {
-			ready[p.Spec.NodeName] = true
-		}
+// New starts the caches in the group.
+func New(ctx context.Context, group *sync.WaitGroup, c *k8s.Client, config Config) *Controller {
+	return &Controller{
+		Config: config,
+		client: c,
+		nodes:  nodesOf(c).Cache(ctx, group),
+		pods:   k8s.At[agentPod](c, "/api/v1/namespaces/"+config.Namespace+"/pods").Selected(agents).Cache(ctx, group),
 	}
+}
+
+// Sync opens the nodes that need not wait, and closes the new ones that the webhook has missed.
+func (c *Controller) Sync(ctx context.Context) error {
+	revision := c.nodes.Revision() + c.pods.Revision()
+	isCurrent := revision == c.revision && time.Since(c.synced) < rereadAfter
+	if isCurrent || !c.pods.Listed() {
+		return nil
+	}
+
+	nodes, errNodes := c.nodes.All()
+	pods, errPods := c.pods.All()
+	if err := errors.Join(errNodes, errPods); err != nil {
+		return err
+	}
+	rule, err := c.readRule(ctx)
+	if err != nil {
+		return err
+	}
+
+	var errs []error
+	ready := c.readyNodes(nodes, pods, time.Now())
 	for _, n := range nodes {
-		if ready[n.Name] {
-			errs = append(errs, k8s.IgnoreRace(r.open(ctx, n)))
+		taints, seen := rule.decide(n, ready[n.Name])
+		stored, err := write(ctx, nodesOf(c.client), n, taints, seen)
+		if err == nil && ready[n.Name] && c.Mode == OwnNetwork { // otherwise the condition belongs to the other plugin
+			err = c.reportNetwork(ctx, stored)
 		}
+		errs = append(errs, k8s.IgnoreRace(err))
 	}
-	return errors.Join(errs...)
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+
+	c.revision, c.synced = revision, time.Now()
+	return nil
 }
 
-func (r *Remover) open(ctx context.Context, n node) (err error) {
-	if others := slices.DeleteFunc(slices.Clone(n.Spec.Taints), func(t corev1.Taint) bool { return t.Key == taint }); len(others) < len(n.Spec.Taints) {
-		if n, err = r.resource.Patch(ctx, n, "spec", map[string]any{"taints": others}); err != nil {
-			return err
+// readyNodes returns the names of the nodes whose agents are ready.
+func (c *Controller) readyNodes(nodes []node, pods []agentPod, now time.Time) map[string]bool {
+	readyPods := map[string]metav1.ObjectMeta{} // by node
+	for _, p := range pods {
+		if p.isReady() {
+			readyPods[p.Spec.NodeName] = p.ObjectMeta
 		}
 	}
-	for i, c := range n.Status.Conditions {
-		if c["type"] == string(corev1.NodeNetworkUnavailable) && c["status"] != "False" {
-			conditions, now := slices.Clone(n.Status.Conditions), metav1.Now()
-			conditions[i] = map[string]any{"type": c["type"], "status": "False", "reason": "WeirIsReady", "message": "Weir's agent is ready", "lastHeartbeatTime": now, "lastTransitionTime": now}
-			_, err = r.resource.Patch(ctx, n, "status", map[string]any{"conditions": conditions})
+
+	ready, noticed := map[string]bool{}, map[types.UID]time.Time{}
+	for _, n := range nodes {
+		since, known := c.noticed[n.UID]
+		if !known {
+			since = now
+		}
+		noticed[n.UID] = since
+
+		// A pod that is older than its Node may have been ready on a former machine.
+		if pod, found := readyPods[n.Name]; found {
+			ready[n.Name] = !isOlder(pod, n.ObjectMeta) || now.Sub(since) >= formerPodWait
 		}
 	}
+	c.noticed = noticed
+	return ready
+}
+
+// isOlder compares two times of the API server's clock.
+func isOlder(a, b metav1.ObjectMeta) bool {
+	return a.CreationTimestamp.Compare(b.CreationTimestamp.Time) < 0
+}
+
+// rule decides which nodes wait.
+type rule struct {
+	mode    Mode
+	agent   *corev1.PodSpec    // with Enforce; nil: no node gets one
+	webhook *metav1.ObjectMeta // with Enforce, of the webhook's configuration; nil: there is none
+}
+
+func (c *Controller) readRule(ctx context.Context) (r rule, err error) {
+	r.mode = c.Mode
+	if r.mode != Enforce {
+		return r, nil
+	}
+
+	const configurations = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"
+	configuration, err := k8s.At[metav1.PartialObjectMetadata](c.client, configurations).Get(ctx, c.Configuration)
+	if err == nil {
+		r.webhook = &configuration.ObjectMeta
+	} else if !k8s.NotFound(err) {
+		return r, fmt.Errorf("find out which nodes are new: %w", err)
+	}
+
+	r.agent, err = readAgent(ctx, c.client, c.Namespace)
+	return r, err
+}
+
+// decide returns the taints that a node should have, and whether it should have the annotation.
+func (r rule) decide(n node, isReady bool) (taints []corev1.Taint, seen bool) {
+	isGuarded := r.mode == Enforce && getsAgent(n, r.agent)
+	if !isGuarded && r.mode != OwnNetwork {
+		return n.freed().Spec.Taints, false
+	}
+
+	isNew := isGuarded && !n.isSeen() && r.webhook != nil && !isOlder(n.ObjectMeta, *r.webhook)
+	switch {
+	case isReady:
+		n = n.freed()
+	case isNew:
+		n = n.held()
+	}
+	return n.Spec.Taints, isNew || (isGuarded && n.isSeen())
+}
+
+// reportNetwork turns a condition NetworkUnavailable to False.
+func (c *Controller) reportNetwork(ctx context.Context, n node) error {
+	i := slices.IndexFunc(n.Status.Conditions, func(c map[string]any) bool {
+		return c["type"] == string(corev1.NodeNetworkUnavailable) && c["status"] != "False"
+	})
+	if i < 0 {
+		return nil
+	}
+
+	conditions, now := slices.Clone(n.Status.Conditions), metav1.Now()
+	conditions[i] = map[string]any{
+		"type": corev1.NodeNetworkUnavailable, "status": "False", "reason": "WeirIsReady", "message": "Weir's agent is ready",
+		"lastHeartbeatTime": now, "lastTransitionTime": now,
+	}
+	_, err := nodesOf(c.client).Patch(ctx, n, "status", map[string]any{"conditions": conditions})
 	return err
 }

@@ -25,6 +25,7 @@ const renewBefore = 365 * 24 * time.Hour / 3
 var (
 	secrets        = schema.GroupVersionResource{Version: "v1", Resource: "secrets"}
 	configurations = schema.GroupVersionResource{Group: "admissionregistration.k8s.io", Version: "v1", Resource: "validatingwebhookconfigurations"}
+	mutations      = configurations.GroupVersion().WithResource("mutatingwebhookconfigurations")
 )
 
 // Certificates keeps the certificate that all replicas serve. It is safe for concurrent use.
@@ -32,6 +33,7 @@ type Certificates struct {
 	Client            dynamic.Interface
 	Namespace, Secret string // the Secret must exist, and may be empty
 	Configuration     string // a ValidatingWebhookConfiguration with one webhook
+	Mutates           bool   // there is a MutatingWebhookConfiguration of that name too
 
 	current atomic.Pointer[tls.Certificate]
 }
@@ -48,28 +50,62 @@ func (c *Certificates) Get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 // and puts it into the caBundle. It fails with a conflict if another replica writes first.
 func (c *Certificates) Sync(ctx context.Context) error {
 	// The configuration is read before the Secret, so a stale bundle cannot replace a newer one.
-	configuration, err := c.Client.Resource(configurations).Get(ctx, c.Configuration, metav1.GetOptions{})
+	validating, err := c.read(ctx, configurations)
 	if err != nil {
-		return fmt.Errorf("read the webhook's configuration: %w", err)
+		return err
 	}
-	hooks, _ := configuration.Object["webhooks"].([]any)
-	if len(hooks) != 1 {
-		return fmt.Errorf("the ValidatingWebhookConfiguration %s has %d webhooks instead of one; check --webhook-configuration", c.Configuration, len(hooks))
+	var mutating *configuration
+	var errMutating error // it must not keep the policies from being checked
+	if c.Mutates {
+		mutating, errMutating = c.read(ctx, mutations)
 	}
-	hook, _ := hooks[0].(map[string]any)
-	pair, bundle, err := c.syncSecret(ctx, hostOf(hook))
+
+	pair, bundle, err := c.syncSecret(ctx, hostOf(validating.hook))
 	if err != nil {
 		return fmt.Errorf("keep the certificate in the Secret %s/%s: %w", c.Namespace, c.Secret, err)
 	}
-	if text(hook, "clientConfig", "caBundle") != bundle {
-		if err := unstructured.SetNestedField(hook, bundle, "clientConfig", "caBundle"); err != nil {
-			return err
-		}
-		if _, err := c.Client.Resource(configurations).Update(ctx, configuration, metav1.UpdateOptions{}); err != nil {
-			return fmt.Errorf("write the caBundle: %w", err)
-		}
+	if err := validating.trust(ctx, bundle); err != nil {
+		return err
+	}
+	if mutating != nil {
+		errMutating = mutating.trust(ctx, bundle)
 	}
 	c.current.Store(&pair)
+	return errMutating
+}
+
+// configuration is a stored configuration with one webhook.
+type configuration struct {
+	client dynamic.ResourceInterface
+	object *unstructured.Unstructured
+	hook   map[string]any // a part of object
+}
+
+func (c *Certificates) read(ctx context.Context, resource schema.GroupVersionResource) (*configuration, error) {
+	client := c.Client.Resource(resource)
+	object, err := client.Get(ctx, c.Configuration, metav1.GetOptions{})
+	if err != nil {
+		return nil, fmt.Errorf("read the webhook's configuration: %w", err)
+	}
+	hooks, _ := object.Object["webhooks"].([]any)
+	if len(hooks) != 1 {
+		return nil, fmt.Errorf("the %s %s has %d webhooks instead of one; check --webhook-configuration", object.GetKind(), c.Configuration, len(hooks))
+	}
+	hook, _ := hooks[0].(map[string]any)
+	return &configuration{client, object, hook}, nil
+}
+
+// trust stores the caBundle, if it differs.
+func (c *configuration) trust(ctx context.Context, bundle string) error {
+	if text(c.hook, "clientConfig", "caBundle") == bundle {
+		return nil
+	}
+	if err := unstructured.SetNestedField(c.hook, bundle, "clientConfig", "caBundle"); err != nil {
+		return err
+	}
+	if _, err := c.client.Update(ctx, c.object, metav1.UpdateOptions{}); err != nil {
+		return fmt.Errorf("write the caBundle: %w", err)
+	}
 	return nil
 }
 

@@ -2,13 +2,13 @@
 //
 // # What
 //
-// Validator answers admission reviews with the messages of the agent. Certificates makes and
-// renews the server's certificate.
+// Validator answers admission reviews with the messages of the agent. Tainter gives new Nodes
+// the taint that operator/taints chooses. Certificates makes and renews the server's certificate.
 //
 // # Neighbours
 //
 // pkg/policy/k8s judges the objects. The installation provides the Secret and the
-// ValidatingWebhookConfiguration; this package only fills them.
+// configurations of the webhooks; this package only fills them.
 //
 // # Rules
 //

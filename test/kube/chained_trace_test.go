@@ -63,7 +63,7 @@ func listPrograms(state *strings.Builder, path string) error {
 // checkNoTrace allows for Weir's last pods to end. Only the CRDs for the user's own objects may stay.
 func (c *cluster) checkNoTrace(before string) {
 	assert.NoError(c.t, poll(3*time.Minute, func() error {
-		left := c.must(`kubectl get -A -o name all,configmap,secret,sa,lease,role,rolebinding,clusterrole,clusterrolebinding,crd,validatingwebhookconfiguration |
+		left := c.must(`kubectl get -A -o name all,configmap,secret,sa,lease,role,rolebinding,clusterrole,clusterrolebinding,crd,validatingwebhookconfiguration,mutatingwebhookconfiguration,validatingadmissionpolicy |
 				sed -n '/weirpools/d; /weir/p'
 			kubectl get nodes -o jsonpath='{.items[*].metadata}{.items[*].spec}' | sed -n /weir/p`)
 		if left != "" {

@@ -50,6 +50,7 @@
 //	SpecsOnFlannel    the NetworkPolicy specs, with the drop-in
 //	SpecsOnRouted     the same on routed veths with source rules, with the merged copy; only here has kube-proxy the mode nftables
 //	Failures          undoes failed installs and upgrades, with the folders of k3s
+//	NewNode           a third node joins under enforcement, while a denied client probes its pods
 //	Rollback          upgrades the last release to the tree and rolls it back, while it enforces on flannel
 //	FirstWay          follows the README from traffic to enforced policies, one for each workload
 //	BesideKubeRouter  the README and four repairs, while kube-router enforces NetworkPolicies too; secondengine/ has the steps

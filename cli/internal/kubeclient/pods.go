@@ -145,13 +145,19 @@ type Node struct {
 	Name           string
 	IsSilent       bool // its kubelet has stopped reporting
 	CannotRunAgent bool
+	StartupTaint   string // the key of the taint that keeps pods off it until its agent is ready; empty: none
 }
 
 // Nodes returns the nodes that are not being deleted.
 func (c *Client) Nodes(ctx context.Context) (nodes []Node, err error) {
 	err = list(ctx, c, nodesPath, "", func(n corev1.Node) {
 		if n.DeletionTimestamp == nil {
-			nodes = append(nodes, Node{Name: n.Name, IsSilent: objects.IsSilent(&n), CannotRunAgent: objects.KindWithoutAgent(n.Labels) != ""})
+			nodes = append(nodes, Node{
+				Name:           n.Name,
+				IsSilent:       objects.IsSilent(&n),
+				CannotRunAgent: objects.KindWithoutAgent(n.Labels) != "",
+				StartupTaint:   objects.StartupTaintAmong(n.Spec.Taints),
+			})
 		}
 	})
 	return nodes, right{"list", "nodes", ""}.explain(err)

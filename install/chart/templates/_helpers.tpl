@@ -17,10 +17,21 @@ imagePullSecrets:
 - {key: type, operator: NotIn, values: [virtual-kubelet]}
 {{- end }}
 
+{{/* For the taints that wait for the agent. internal/objects has the same keys. */}}
+{{- define "weir.startupTolerations" -}}
+- {key: startup-taint.cluster-autoscaler.kubernetes.io/weir, operator: Exists}
+- {key: readiness.k8s.io/weir, operator: Exists}
+- {key: node.weir.net/agent-not-ready, operator: Exists}
+{{- end }}
+
 {{/* The nodes of agent and proxy. */}}
 {{- define "weir.nodes" -}}
 priorityClassName: system-node-critical
-tolerations: {{ toJson .Values.agent.tolerations }}
+tolerations:
+{{- range .Values.agent.tolerations }}
+- {{ toJson . }}
+{{- end }}
+{{ include "weir.startupTolerations" . }}
 nodeSelector: {{ merge (dict "kubernetes.io/os" "linux") .Values.agent.nodeSelector | toJson }}
 affinity:
   nodeAffinity:
@@ -138,6 +149,13 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{/* Not empty if another plugin connects the pods. */}}
 {{- define "weir.chained" -}}
 {{- if eq (get (include "weir.givenSettings" . | fromJson) "chained" | toString) "true" }}true{{ end }}
+{{- end }}
+
+{{/* Not empty if Weir is chained, and enforces some or all namespaces. */}}
+{{- define "weir.chainedEnforcement" -}}
+{{- $given := include "weir.givenSettings" . | fromJson }}
+{{- $enforces := or (eq (get $given "chained-mode" | toString) "enforce") (get $given "chained-enforce-namespaces") }}
+{{- if and (include "weir.chained" .) $enforces }}true{{ end }}
 {{- end }}
 
 {{/*

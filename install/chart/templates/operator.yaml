@@ -30,9 +30,7 @@ spec:
       - {key: node.cluster.x-k8s.io/uninitialized, operator: Exists}
       - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoSchedule}
       - {key: node.kubernetes.io/network-unavailable, operator: Exists}
-      {{- if $operator.taints }}
-      - {key: node.weir.net/agent-not-ready, operator: Exists}
-      {{- end }}
+      {{- include "weir.startupTolerations" . | nindent 6 }}
       {{- range $operator.tolerations }}
       - {{ toJson . }}
       {{- end }}
@@ -53,14 +51,14 @@ spec:
         {{- with get $given "chained-enforce-namespaces" }}
         - {{ printf "--enforce-namespaces=%s" (join "," .) | quote }}
         {{- end }}
+        {{- else if include "weir.chained" . }}
+        - --enforce
         {{- end }}
         {{- with include "weir.historyDays" . }}
         - --history-days={{ . }}
         - --history-owner-role=weir-history
         {{- end }}
-        {{- if $operator.taints }}
         - --taints
-        {{- end }}
         {{- if include "weir.egressGateway" . }}
         - --egress-gateway
         {{- end }}
@@ -68,9 +66,7 @@ spec:
         - --load-balancer
         - --speaker-secret=weir-speaker
         {{- end }}
-        {{- if or $operator.taints (include "weir.ownKinds" .) (include "weir.loadBalancer" .) }}
         - --owner-role=weir-operator
-        {{- end }}
         {{- if .Values.metrics.enabled }}
         - --metrics-addr=:{{ .Values.metrics.operatorPort }}
         {{- end }}
@@ -139,3 +135,18 @@ webhooks:
   {{- if include "weir.egressGateway" . }}
   - {operations: [CREATE, UPDATE], scope: "*", apiVersions: ["*"], apiGroups: [cilium.io], resources: [ciliumegressgatewaypolicies]}
   {{- end }}
+{{- if include "weir.chainedEnforcement" . }}
+---
+# A new Node gets a taint, which keeps pods off it until its agent is ready.
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingWebhookConfiguration
+metadata: {name: weir}
+webhooks:
+- name: nodes.weir.dev
+  clientConfig: {service: {name: weir-operator, namespace: {{ .Release.Namespace }}, path: /taint}}
+  admissionReviewVersions: [v1]
+  failurePolicy: Ignore # the operator may need this very node to run on
+  timeoutSeconds: 2
+  sideEffects: None
+  rules: [{operations: [CREATE], scope: Cluster, apiVersions: [v1], apiGroups: [""], resources: [nodes]}]
+{{- end }}

@@ -61,18 +61,17 @@ rules:
 - {verbs: [create, update], apiGroups: [weir.net], resources: [weirclaims]}
 - {verbs: [update], apiGroups: [weir.net], resources: [weirendpointslices]}
 - {verbs: [patch], apiGroups: [weir.net], resources: [weirnodes/status]}
-- {verbs: [list, watch], apiGroups: [""], resources: [nodes]}
 - {verbs: [list], apiGroups: [""], resources: [pods]}
 - {verbs: [list], apiGroups: [networking.k8s.io], resources: [servicecidrs]}
 {{- range $group, $kinds := omit $policies "networking.k8s.io" }}
 - {verbs: [patch], apiGroups: [{{ $group }}], resources: [{{ join "/status, " $kinds }}/status]}
 {{- end }}
 {{- end }}
-{{- if or .Values.operator.taints (include "weir.ownKinds" .) (include "weir.loadBalancer" .) }}
 - {verbs: [get], apiGroups: [rbac.authorization.k8s.io], resources: [clusterroles], resourceNames: [weir-operator]}
-{{- end }}
-{{- if .Values.operator.taints }}
 - {verbs: [list, watch, patch], apiGroups: [""], resources: [nodes]}
+{{- if include "weir.chainedEnforcement" . }}
+- {verbs: [get, update], apiGroups: [admissionregistration.k8s.io], resources: [mutatingwebhookconfigurations], resourceNames: [weir]}
+{{- else if not (include "weir.chained" .) }}
 - {verbs: [patch], apiGroups: [""], resources: [nodes/status]}
 {{- end }}
 ---
@@ -84,12 +83,11 @@ rules:
 {{- if include "weir.loadBalancer" . }}
 - {verbs: [get, update], apiGroups: [""], resources: [secrets], resourceNames: [weir-speaker]}
 {{- end }}
-{{- if or .Values.operator.taints (include "weir.ownKinds" .) (include "weir.loadBalancer" .) }}
 - {verbs: [create], apiGroups: [coordination.k8s.io], resources: [leases]}
 - {verbs: [get, update, patch, delete], apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [weir-operator]}
-{{- end }}
-{{- if or .Values.operator.taints (include "weir.historyDays" .) }}
 - {verbs: [list, watch], apiGroups: [""], resources: [pods]}
+{{- if include "weir.chainedEnforcement" . }}
+- {verbs: [get], apiGroups: [apps], resources: [daemonsets], resourceNames: [weir]}
 {{- end }}
 {{- if and (include "weir.relay" .) (not .Values.relay.agentSecret) }}
 - {verbs: [get, update], apiGroups: [""], resources: [secrets], resourceNames: [weir-flows-tls]}

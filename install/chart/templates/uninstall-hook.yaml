@@ -58,6 +58,7 @@ spec:
       tolerations:
       - {key: node-role.kubernetes.io/control-plane, operator: Exists}
       - {key: CriticalAddonsOnly, operator: Exists}
+      {{- include "weir.startupTolerations" . | nindent 6 }}
       {{- range .Values.operator.tolerations }}
       - {{ toJson . }}
       {{- end }}

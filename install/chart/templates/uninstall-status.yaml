@@ -1,11 +1,12 @@
 {{- if include "weir.uninstallHook" . }}
 {{- $hook := dict "helm.sh/hook" "pre-delete" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed" }}
 {{- $metadata := dict "name" "weir-uninstall-status" "annotations" $hook }}
-# The hook of "helm uninstall" removes the condition Enforced from the policies.
+# The hook of "helm uninstall" removes the condition Enforced from the policies, and the startup taints from the Nodes.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata: {{ toJson $metadata }}
 rules:
+- {verbs: [list, patch], apiGroups: [""], resources: [nodes]}
 - {verbs: [deletecollection], apiGroups: [weir.net], resources: [weirnodes]}
 {{- range $group, $kinds := omit (include "weir.policies" . | fromYaml) "networking.k8s.io" }}
 - {verbs: [list], apiGroups: [{{ $group }}], resources: [{{ join ", " $kinds }}]}

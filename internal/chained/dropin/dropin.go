@@ -42,6 +42,8 @@ type Installer struct {
 	program program
 	// loaded is the file of which this agent has told the runtime. The former agent may have died before it could.
 	loaded file
+	// joined says that the runtime has Weir's file, and nothing keeps it from calling weir-cni.
+	joined atomic.Bool
 }
 
 // New changes nothing yet.
@@ -50,6 +52,9 @@ func New(c Config) *Installer {
 	i.runtime.Store(&containerd{})
 	return i
 }
+
+// MissesEnforcedPods reports whether a new pod that must be enforced could start without Weir, or cannot start at all.
+func (i *Installer) MissesEnforcedPods() bool { return i.Settings.EnforcesAny() && !i.joined.Load() }
 
 func (i *Installer) folders() folders { return i.foldersFor(*i.runtime.Load()) }
 
@@ -187,12 +192,14 @@ func (i *Installer) ensure(context.Context) (r upkeep.Result, err error) {
 	n, err := readNetwork(dir)
 	if errors.Is(err, errNoNetwork) { // a copy would keep the network alive; a drop-in waits for its return
 		i.loaded = file{}
+		i.joined.Store(false)
 		return r, errors.Join(err, os.RemoveAll(filepath.Join(dir, copyName)))
 	}
 	if err != nil { // its writer may be at work
 		return r, err
 	}
 
+	defer func() { i.joined.Store(i.loaded != file{} && len(r.Warnings) == 0) }()
 	want, err := i.fileFor(n, f)
 	var join bool
 	if err == nil {

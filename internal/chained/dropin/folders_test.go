@@ -241,6 +241,11 @@ func TestWithoutItsProgramWeirStaysOnlyForEnforcedPods(t *testing.T) {
 		require.NoError(t, os.RemoveAll(h.HostRoot+usualBinDir+"/weir-cni"))
 		require.Equal(t, c.breaks, h.join()[0].Breaks, name)
 		require.Equal(t, c.stays, len(files(h.HostRoot+usualConfDir)) > 0, name)
+		require.Equal(t, c.settings.EnforcesAny(), h.MissesEnforcedPods(), name)
+
+		h.write("/image/weir-cni", "program")
+		require.Empty(t, h.join(), name)
+		require.False(t, h.MissesEnforcedPods(), name)
 	}
 }
 

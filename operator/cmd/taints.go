@@ -1,0 +1,61 @@
+package cmd
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/client-go/rest"
+
+	"github.com/weirnet/weir/operator/taints"
+	"github.com/weirnet/weir/operator/webhook"
+	"github.com/weirnet/weir/pkg/k8s"
+	"github.com/weirnet/weir/pkg/wait"
+)
+
+func (o *operator) taintConfig() taints.Config {
+	config := taints.Config{Mode: taints.OwnNetwork, Namespace: o.certificates.Namespace, Configuration: o.certificates.Configuration}
+	switch {
+	case o.enforcesNothing():
+		config.Mode = taints.Audit
+	case o.audit || o.enforce:
+		config.Mode = taints.Enforce
+	}
+	return config
+}
+
+// taintNewNodes adds the webhook for Nodes, if they must wait for their agents.
+func (o *operator) taintNewNodes(mux *http.ServeMux, config *rest.Config) error {
+	if !o.taints || o.taintConfig().Mode != taints.Enforce {
+		return nil
+	}
+	client, err := k8s.ClientFor(config)
+	if err != nil {
+		return err
+	}
+
+	o.certificates.Mutates = true
+	mux.HandleFunc("POST /taint", webhook.Tainter(func(ctx context.Context, node []byte) ([]corev1.Taint, error) {
+		return taints.Admit(ctx, client, o.certificates.Namespace, node)
+	}))
+	return nil
+}
+
+// freeNodes removes the startup taints at an uninstall. It tries until end, because a write fails if the Node has just changed.
+func freeNodes(ctx context.Context, config *rest.Config, end time.Time) error {
+	client, err := k8s.ClientFor(config)
+	if err != nil {
+		return err
+	}
+	for {
+		err := taints.FreeAll(ctx, client)
+		if err == nil {
+			return nil
+		}
+		if time.Now().After(end) || !wait.Sleep(ctx, time.Second) {
+			return fmt.Errorf(`remove the startup taints: %w; repeat "helm uninstall"`, err)
+		}
+	}
+}
