@@ -58,6 +58,8 @@ type Settings struct {
 	EncryptionPort uint16
 	// EgressPort is the UDP port of the tunnel to egress gateways; 0: none.
 	EgressPort uint16
+	// Chained says that another plugin owns the network, so the mode must stay Off.
+	Chained bool
 }
 
 // words is lxcmap.Config.

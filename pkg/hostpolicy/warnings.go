@@ -23,13 +23,24 @@ const unsupported = "the kernel has no netfilter programs"
 
 func isHostPolicy(p *types.Policy) bool { return p.Nodes }
 
-// warnOff names the host policies that are stored while the mode is off.
+// WhyOff returns why the settings let no host policy take effect, and the next step. Both are empty if the mode is on.
+func (s Settings) WhyOff() (cause, next string) {
+	switch {
+	case s.Mode.On():
+		return "", ""
+	case s.Chained:
+		return "Weir cannot enforce host policies in chained mode", "use the firewall of your nodes or of your network plugin instead"
+	}
+	return "host policy is off", "start the agent with --host-policy=audit (in the chart: hostPolicy=audit), and later with enforce"
+}
+
+// warnOff names the host policies that could not be refused: those of files, and those stored before the mode became off.
 func (e *Enforcer) warnOff(old, now []*types.Policy, _ uint64) {
 	if !slices.ContainsFunc(old, isHostPolicy) && !slices.ContainsFunc(now, isHostPolicy) {
 		return
 	}
-	cause, next := "host policy is off", "start the agent with --host-policy=audit, and later with --host-policy=enforce"
-	if e.Unsupported {
+	cause, next := e.WhyOff()
+	if e.Unsupported && !e.Chained {
 		cause, next = unsupported, "boot Linux 6.4 or later with CONFIG_NETFILTER_BPF_LINK, and set --host-policy"
 	}
 	var warnings []health.Warning

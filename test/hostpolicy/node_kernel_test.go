@@ -72,6 +72,8 @@ func (s *single) offStoresThePolicy() {
 	says(s.t, s.Box, "status", "stored but not enforced")
 	says(s.t, s.Box, "policy list", "stored but not enforced")
 	says(s.t, s.Box, "why 203.0.113.9 node:22", ": allow", "--host-policy=off")
+	_, err := s.Agent.PutPolicy(s.t.Context(), "new.yaml", []byte(strings.Replace(hostPolicy("{}", "ingress: [{}]"), "name: host", "name: new", 1)))
+	require.ErrorContains(s.t, err, "hostPolicy=audit", "unlike a file, the API can refuse it")
 	require.False(s.t, hostpolicy.Attached(s.root))
 	allowed(s.t, s.Box, s.everything()...)
 	s.old = slices.Concat(dial(s.t, s.out, s.node, ssh), dial(s.t, s.node, s.out, web), dial(s.t, s.pod, s.node, ssh))
