@@ -110,12 +110,13 @@ rules:
 - {verbs: [create, update], apiGroups: [weir.net], resources: [weirclaims]}
 - {verbs: [update], apiGroups: [weir.net], resources: [weirendpointslices]}
 - {verbs: [patch], apiGroups: [weir.net], resources: [weirnodes/status]}
-- {verbs: [list, watch], apiGroups: [""], resources: [nodes]}
 - {verbs: [list], apiGroups: [""], resources: [pods]}
 - {verbs: [list], apiGroups: [networking.k8s.io], resources: [servicecidrs]}
 - {verbs: [patch], apiGroups: [cilium.io], resources: [ciliumnetworkpolicies/status, ciliumclusterwidenetworkpolicies/status, ciliumcidrgroups/status]}
 - {verbs: [patch], apiGroups: [policy.networking.k8s.io], resources: [clusternetworkpolicies/status, adminnetworkpolicies/status, baselineadminnetworkpolicies/status]}
 - {verbs: [get], apiGroups: [rbac.authorization.k8s.io], resources: [clusterroles], resourceNames: [weir-operator]}
+- {verbs: [list, watch, patch], apiGroups: [""], resources: [nodes]}
+- {verbs: [patch], apiGroups: [""], resources: [nodes/status]}
 ---
 # Source: weir/templates/team-roles.yaml
 # Kubernetes adds these rules to its role view, and so to edit and admin. Kinds without a namespace stay with the cluster's administrators.
@@ -200,7 +201,11 @@ spec:
       enableServiceLinks: false
       serviceAccountName: weir
       priorityClassName: system-node-critical
-      tolerations: [{"operator":"Exists"}]
+      tolerations:
+      - {"operator":"Exists"}
+      - {key: startup-taint.cluster-autoscaler.kubernetes.io/weir, operator: Exists}
+      - {key: readiness.k8s.io/weir, operator: Exists}
+      - {key: node.weir.net/agent-not-ready, operator: Exists}
       nodeSelector: {"kubernetes.io/os":"linux"}
       affinity:
         nodeAffinity:
@@ -292,7 +297,11 @@ spec:
       hostNetwork: true
       enableServiceLinks: false
       priorityClassName: system-node-critical
-      tolerations: [{"operator":"Exists"}]
+      tolerations:
+      - {"operator":"Exists"}
+      - {key: startup-taint.cluster-autoscaler.kubernetes.io/weir, operator: Exists}
+      - {key: readiness.k8s.io/weir, operator: Exists}
+      - {key: node.weir.net/agent-not-ready, operator: Exists}
       nodeSelector: {"kubernetes.io/os":"linux"}
       affinity:
         nodeAffinity:
@@ -437,6 +446,9 @@ spec:
       - {key: node.cluster.x-k8s.io/uninitialized, operator: Exists}
       - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoSchedule}
       - {key: node.kubernetes.io/network-unavailable, operator: Exists}
+      - {key: startup-taint.cluster-autoscaler.kubernetes.io/weir, operator: Exists}
+      - {key: readiness.k8s.io/weir, operator: Exists}
+      - {key: node.weir.net/agent-not-ready, operator: Exists}
       securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532}
       containers:
       - name: operator
@@ -448,6 +460,7 @@ spec:
         - --own-kinds
         - --history-days=35
         - --history-owner-role=weir-history
+        - --taints
         - --owner-role=weir-operator
         image: "localhost/weir:0.7.0-dev"
         imagePullPolicy: IfNotPresent
@@ -497,6 +510,29 @@ spec:
   - expression: object.spec == oldObject.spec
     message: only the operator may change the spec of a WeirHistory
 ---
+# Source: weir/templates/host-policies.yaml
+# Refuses a host policy that no agent would enforce. If you turn host-policy on by hand, change "true" below to "false".
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata: {name: weir-host-policies}
+spec:
+  matchConstraints:
+    resourceRules: [{apiGroups: [cilium.io], apiVersions: ["*"], operations: [CREATE, UPDATE], resources: [ciliumclusterwidenetworkpolicies]}]
+  matchConditions:
+  - {name: host-policy-is-off, expression: "true"}
+  - name: rules-change
+    expression: oldObject == null || dyn(object).?spec != dyn(oldObject).?spec || dyn(object).?specs != dyn(oldObject).?specs
+  variables:
+  - {name: spec, expression: "dyn(object).?spec.orValue(null)"}
+  - {name: specs, expression: "dyn(object).?specs.orValue(null)"}
+  validations:
+  - expression: >-
+      (variables.spec == null || variables.spec.?nodeSelector.orValue(null) == null) &&
+      (variables.specs == null || variables.specs.all(rule, rule == null || rule.?nodeSelector.orValue(null) == null))
+    message: >-
+      a policy with a nodeSelector would have no effect, because host policy is off;
+      first set the Helm value hostPolicy=audit, see https://weirnet.github.io/weir/host-policy/#switch-it-on
+---
 # Source: weir/templates/own-kinds.yaml
 # All agents share one account, but the token of each names its node.
 apiVersion: admissionregistration.k8s.io/v1
@@ -525,6 +561,12 @@ apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata: {name: weir-own-history}
 spec: {policyName: weir-own-history, validationActions: [Deny]}
+---
+# Source: weir/templates/host-policies.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata: {name: weir-host-policies}
+spec: {policyName: weir-host-policies, validationActions: [Deny]}
 ---
 # Source: weir/templates/own-kinds.yaml
 apiVersion: admissionregistration.k8s.io/v1

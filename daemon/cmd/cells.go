@@ -70,7 +70,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 		}.Module(),
 		sourcecell.Config{
 			Options: filesource.Options{ClusterName: c.ClusterName, Labels: c.identity, NodeName: c.NodeName, NoRouting: !c.cluster.MultiNode, ExternalLast: c.cluster.Tunnel.On,
-				ForeignTunnels: c.chained.On, EgressGateway: c.egress.on, IngressPods: ingressPods},
+				ForeignTunnels: c.chained.On, EgressGateway: c.egress.on, IngressPods: ingressPods, HostPolicyRefusal: c.hostPolicyRefusal()},
 			Dirs: dirs, DataDir: c.DataDir, StateDir: c.StateDir, Boot: boot, Kubernetes: c.kubernetes.client, PodPrefixes: c.kubernetes.prefixes,
 			Leased: []netip.Prefix{c.pool.v4, c.pool.v6},
 			Pool:   c.kubernetes.pool(), Announce: c.kubernetes.pool() != "" || c.store.kind == "crd" || c.keysInKubernetes(), Chained: c.chained, Mode: mode,

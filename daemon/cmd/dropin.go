@@ -21,7 +21,7 @@ import (
 type dropInSettings struct {
 	binDir, hostRoot          string
 	mergedCopy, copyByRuntime bool
-	installer                 *dropin.Installer // set by awaitOtherPlugin, if the agent joins a network
+	installer                 *dropin.Installer // set by prepareDropIn, if the agent joins a network
 }
 
 func (s *dropInSettings) flags(fs *pflag.FlagSet) {
@@ -64,8 +64,8 @@ func (c *Config) newInstaller() *dropin.Installer {
 	})
 }
 
-// awaitOtherPlugin comes before the agent's first change to the node's network.
-func (c *Config) awaitOtherPlugin(ctx context.Context, log *slog.Logger) error {
+// prepareDropIn changes nothing yet.
+func (c *Config) prepareDropIn() error {
 	if !c.writesDropIn() {
 		return nil
 	}
@@ -73,6 +73,19 @@ func (c *Config) awaitOtherPlugin(ctx context.Context, log *slog.Logger) error {
 		return err
 	}
 	c.dropIn.installer = c.newInstaller()
+	return nil
+}
+
+// missesEnforcedPods reports whether the runtime would not bring a new pod of an enforced namespace to Weir.
+func (c *Config) missesEnforcedPods() bool {
+	return c.dropIn.installer != nil && c.dropIn.installer.MissesEnforcedPods()
+}
+
+// awaitOtherPlugin comes before the agent's first change to the node's network.
+func (c *Config) awaitOtherPlugin(ctx context.Context, log *slog.Logger) error {
+	if c.dropIn.installer == nil {
+		return nil
+	}
 	return c.dropIn.installer.Await(ctx, log)
 }
 

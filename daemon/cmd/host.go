@@ -15,7 +15,7 @@ import (
 )
 
 func (c *Config) hostFlags(fs *pflag.FlagSet) {
-	fs.StringVar((*string)(&c.host.Mode), "host-policy", "off", "policies with a nodeSelector: off (they are stored, not enforced), audit (what they deny is reported and passes) or enforce")
+	fs.StringVar((*string)(&c.host.Mode), "host-policy", "off", "policies with a nodeSelector: off (the API refuses them), audit (what they deny is reported and passes) or enforce")
 	fs.DurationVar(&c.host.Grace, "host-policy-grace", 5*time.Minute, "with --host-policy=enforce, how long the node's first host policy only audits")
 }
 
@@ -35,7 +35,17 @@ func (c *Config) validateHost() error {
 	}
 	h.EncryptionPort = c.encryptionPort()
 	h.EgressPort = c.egress.usedPort()
+	h.Chained = c.chained.On
 	return nil
+}
+
+// hostPolicyRefusal returns why the API takes no host policy, or "". A chained agent that only audits refuses nothing.
+func (c *Config) hostPolicyRefusal() string {
+	cause, next := c.host.WhyOff()
+	if cause == "" || (c.chained.On && !c.chained.EnforcesAny()) {
+		return ""
+	}
+	return cause + "; " + next
 }
 
 // passHostPolicy makes sure that the host policy of the last agent lets this one reach its stores.

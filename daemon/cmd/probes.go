@@ -26,15 +26,16 @@ func (c *Config) serveProbes() (stop func(), err error) {
 	if err != nil {
 		return nil, fmt.Errorf("health-addr: %w; give a free address (in the chart: agent.healthPort)", err)
 	}
-	s := &http.Server{Handler: probes(c.SocketPath), ReadTimeout: probeTimeout, WriteTimeout: 2 * probeTimeout}
+	s := &http.Server{Handler: probes(c.SocketPath, c.missesEnforcedPods), ReadTimeout: probeTimeout, WriteTimeout: 2 * probeTimeout}
 	s.SetKeepAlivesEnabled(false)                   // idle clients would use up the listener
 	go s.Serve(netutil.LimitListener(l, maxProbes)) // if it fails, so do the probes
 	return func() { s.Close() }, nil
 }
 
 // probes asks the agent by its socket, as the CNI plugin does. /healthz and /livez need any status, and /readyz a finished start.
-// Warnings do not count: one user's wrong policy must not stop the update of all nodes.
-func probes(socket string) http.Handler {
+// Warnings do not count: one user's wrong policy must not stop the update of all nodes. But /readyz fails while missesPods
+// holds, because a ready agent opens its node to pods.
+func probes(socket string, missesPods func() bool) http.Handler {
 	agent := http.Client{Timeout: probeTimeout, Transport: &http.Transport{DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", socket)
@@ -48,7 +49,7 @@ func probes(socket string) http.Handler {
 				defer answer.Body.Close()
 				err = json.NewDecoder(answer.Body).Decode(&status)
 			}
-			if err != nil || needsReady && !status.Ready { // the caller may be anybody, so it gets no details
+			if err != nil || needsReady && (!status.Ready || missesPods()) { // the caller may be anybody, so it gets no details
 				http.Error(w, "see: weir status", http.StatusServiceUnavailable)
 			}
 		})

@@ -180,6 +180,9 @@ func runAgent(cfg *Config, etcd OpenEtcd, logTo io.Writer) error {
 	ctx, cancel := signal.NotifyContext(context.Background(), unix.SIGTERM, unix.SIGINT)
 	defer cancel()
 	cfg.restoreHostPolicy(ctx, held.root, log)
+	if err := cfg.prepareDropIn(); err != nil {
+		return err
+	}
 	stopProbes, err := cfg.serveProbes()
 	if err != nil {
 		return err

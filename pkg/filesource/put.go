@@ -46,6 +46,9 @@ func (s *Source) Check(text []byte, name string) ([]*policytypes.Policy, []sourc
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if problems := s.refuseHostPolicies(c, name); len(problems) > 0 {
+		return nil, problems
+	}
 	references := &k8s.References{}
 	if s.store != nil {
 		references = s.pipeline.Load().References()

@@ -56,6 +56,8 @@ type Options struct {
 	IngressPods    string         // see k8s.Options
 	EgressGateway  bool           // CiliumEgressGatewayPolicies are read; otherwise they are skipped with a warning
 
+	HostPolicyRefusal string // why Put refuses new and changed host policies, with the next step; empty: it takes them
+
 	// Offline is for the commands without an agent: pods are derived from workloads, and
 	// tests are kept. An agent sets none of the fields from here on.
 	Offline    bool

@@ -220,8 +220,8 @@
       cause: The programs, the policy or the record of host policy cannot be written.
       next: Remove the cause that the warning names.
     - code: host-policy-off
-      cause: A [host policy](host-policy.md) is stored but not enforced.
-      next: Set `host-policy`, on [a kernel that supports it](platforms.md#older-kernels).
+      cause: A [host policy](host-policy.md) of a file, or one that was stored earlier, is not enforced.
+      next: Delete it, or set `host-policy` on [a kernel that supports it](platforms.md#older-kernels).
     - code: host-policy-audit
       cause: The host policy reports its denials, but drops nothing.
       next: Wait for the end of the grace period, or set `host-policy` to `enforce`.
