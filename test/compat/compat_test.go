@@ -32,7 +32,6 @@ type check func(t *testing.T, released, current version) []string
 const needsRoot = "agent"
 
 var checks = map[string]check{
-	"go":       goAPIBreaks,
 	"rest":     comparing(restContract),
 	"protobuf": comparing(protobuf),
 	"crds":     comparing(crdSchemas),

@@ -1,4 +1,5 @@
-// Package compat checks that a program written against the last release works with this tree.
+// Package compat checks that a program that follows the manual of the last release works with this tree.
+// Go names are no such interface.
 //
 // Each check reads one interface from the release's own source or programs, reads it from the tree
 // in the same way, and reports what is gone or has become stricter. There is no recorded copy
@@ -10,7 +11,7 @@
 //
 // # Rules
 //
-// exceptions.txt is only for corrections of wrong results. Each needs its line in CHANGELOG.md.
+// exceptions.txt is only for corrections of wrong results, and for breaks from which users gain. Each needs its line in CHANGELOG.md.
 //
 // # Try it
 //

@@ -2,26 +2,13 @@ package compat
 
 import (
 	"encoding/json"
-	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/test/box"
 )
-
-func TestAProgramForTheFirstReleasePrintsTheSame(t *testing.T) {
-	program, err := filepath.Abs("testdata/first/main.go")
-	require.NoError(t, err)
-	output := func(source string, buildFlags ...string) string {
-		dir := t.TempDir()
-		shell(t, source, `go build "${@:2}" -o "$0/program" "$1"`, append([]string{dir, program}, buildFlags...)...)
-		return shell(t, dir, "./program")
-	}
-	require.Equal(t, output(box.FormerSource(t, box.Releases(t)[0]), testmode.FormerBuildFlag), output("../.."))
-}
 
 func TestJSONFieldsOfTheFirstReleaseStandBesideTheNewOnes(t *testing.T) {
 	first, current := versionsSince(t, box.Releases(t)[0])

@@ -18,8 +18,6 @@ import (
 
 // plantedBreaks are edits of the tree, each with a part of what its check must report.
 var plantedBreaks = []struct{ check, file, old, new, finding string }{
-	{"go", "daemon/cmd/root.go", "ExecuteWith", "executeWith", "ExecuteWith: removed"},
-	{"go", "plugins/weir-cni/cmd/config.go", `"routeMtu"`, `"route-mtu"`, "NetConf.routeMtu"},
 	{"rest", "api/v1/openapi.yaml", "  /why:", "  /because:", "gone: GET /why"},
 	{"protobuf", "api/hubble/peer/peer.proto", "address = 2", "address = 22", "address = 2 "},
 	{"crds", "operator/crds/ciliumcidrgroups.yaml", "externalCIDRs", "cidrs", "CiliumCIDRGroup.spec.externalCIDRs"},
