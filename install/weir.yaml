@@ -217,7 +217,7 @@ spec:
               - {key: type, operator: NotIn, values: [virtual-kubelet]}
       initContainers:
       - name: install-cni
-        image: "localhost/weir:0.7.0-dev"
+        image: "localhost/weir:0.8.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
@@ -238,7 +238,7 @@ spec:
           mv -f .weir-cni.new weir-cni
       # The mount propagates to the node, so that pinned maps and programs outlive the pod.
       - name: mount-bpffs
-        image: "localhost/weir:0.7.0-dev"
+        image: "localhost/weir:0.8.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext: {privileged: true}
@@ -252,7 +252,7 @@ spec:
       containers:
       - name: agent
         command: [weir-agent]
-        image: "localhost/weir:0.7.0-dev"
+        image: "localhost/weir:0.8.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext: {privileged: true}
@@ -323,7 +323,7 @@ spec:
         - --bpf-root=/sys/fs/bpf/weir
         - --ready-file=/tmp/ready
         - --stay
-        image: "localhost/weir:0.7.0-dev"
+        image: "localhost/weir:0.8.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
@@ -373,7 +373,7 @@ spec:
       initContainers:
       - name: cleanup
         command: [weir-agent, cleanup]
-        image: "localhost/weir:0.7.0-dev"
+        image: "localhost/weir:0.8.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext: {privileged: true}
@@ -389,7 +389,7 @@ spec:
         - {name: cni-conf, mountPath: "/etc/cni/net.d"}
       - name: remove-cni
         command: [rm, -f, weir-cni]
-        image: "localhost/weir:0.7.0-dev"
+        image: "localhost/weir:0.8.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
@@ -402,7 +402,7 @@ spec:
       containers:
       - name: done
         command: [sleep, "2147483647"]
-        image: "localhost/weir:0.7.0-dev"
+        image: "localhost/weir:0.8.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
@@ -462,7 +462,7 @@ spec:
         - --history-owner-role=weir-history
         - --taints
         - --owner-role=weir-operator
-        image: "localhost/weir:0.7.0-dev"
+        image: "localhost/weir:0.8.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:

@@ -3,6 +3,7 @@ package history
 import (
 	"bytes"
 	"encoding/json"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -35,6 +36,34 @@ func TestTheCoverageAndReviewsOfReleasedAnswersOpenWhole(t *testing.T) {
 		name := "cluster/history/" + sample + ".jsonl"
 		formats.EachWith(t, name, func(t *testing.T, f formats.Fixture) { requireReadWhole(t, f.Original(name)) })
 	}
+}
+
+func TestReleasedCallsThatOnlyTheEmergencySwitchAllowedStayDenied(t *testing.T) {
+	const name = "policies/history/switched.jsonl"
+	formats.EachWith(t, name, func(t *testing.T, f formats.Fixture) {
+		requireReadWhole(t, f.Original(name))
+
+		record, err := Read(bytes.NewReader(f.Original(name)))
+		require.NoError(t, err)
+		require.True(t, slices.ContainsFunc(record.Rows(), (*Row).BySwitch))
+	})
+}
+
+// An administrator runs the command of an Event with the CLI of any release.
+func TestTheKeysInReleasedEventsStillNameTheirCalls(t *testing.T) {
+	const name = "policies/history/denied.jsonl"
+	formats.EachWith(t, name, func(t *testing.T, f formats.Fixture) {
+		requireReadWhole(t, f.Original(name))
+
+		record, err := Read(bytes.NewReader(f.Original(name)))
+		require.NoError(t, err)
+		rows := record.Rows()
+		denied := rows[slices.IndexFunc(rows, func(r *Row) bool { return r.Outcome == Denied })]
+
+		events := string(f.Original("policies/events.json"))
+		require.Contains(t, events, denied.AllowCommand("--live", denied.CallKey()))
+		require.Contains(t, events, denied.AdmitCommand("--live", denied.CallerKey(), denied.CallName()))
+	})
 }
 
 func requireReadWhole(t *testing.T, original []byte) {

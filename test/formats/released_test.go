@@ -69,6 +69,38 @@ func TestSuggestKeepsAReleasedGroupOfNamespaces(t *testing.T) {
 	})
 }
 
+// The files record the levels of the namespaces, and the ignored label.
+func TestSuggestKeepsTheChoicesOfAReleasedSuggestion(t *testing.T) {
+	weir := box.Binary(t, "weir")
+	formats.EachWith(t, "policies/suggested", func(t *testing.T, f formats.Fixture) {
+		f = f.Sub("policies")
+		box.Must(t, exec.CommandContext(t.Context(), weir, "policy", "suggest", f.Path("history/denied.jsonl"), "--output-dir", f.Path("suggested")))
+
+		names := f.Names("^suggested/")
+		written, err := filepath.Glob(f.Path("suggested/*/*"))
+		require.NoError(t, err)
+		assert.Len(t, written, len(names))
+		for _, name := range names {
+			text, err := os.ReadFile(f.Path(name))
+			require.NoError(t, err)
+			assert.Equal(t, string(f.Original(name)), string(text))
+		}
+	})
+}
+
+// A rendering of a release may have left its ConfigMap in the cluster.
+func TestTheUninstallHookLooksForTheReleasedConfigMap(t *testing.T) {
+	const name = "policies/uninstall-hook.yaml"
+	template, err := os.ReadFile("../../install/chart/templates/uninstall-hook.yaml")
+	require.NoError(t, err)
+
+	formats.EachWith(t, name, func(t *testing.T, f formats.Fixture) {
+		configMap := regexp.MustCompile(`kind: ConfigMap\nmetadata:\n  name: (\S+)`).FindSubmatch(f.Original(name))
+		require.NotNil(t, configMap)
+		assert.Contains(t, string(template), "--unless-configmap="+string(configMap[1])+"\n")
+	})
+}
+
 // People write policy tests and case files, so the samples are those in each release's tree.
 func TestReleasedPolicyTestsAndCasesGiveTheSameResults(t *testing.T) {
 	releases := box.Releases(t)
@@ -116,6 +148,7 @@ func TestReleasedPackagesKeepTheNamesOfTheirJSONFields(t *testing.T) {
 	source := box.FormerSource(t, releases[len(releases)-1])
 	for _, dir := range []string{
 		"cli/lab", "pkg/endpoint", "pkg/filesource/lastgood", "pkg/ipam", "pkg/k8s", "pkg/k8s/v1alpha1", "pkg/policy/types", "pkg/proxy/wire", "pkg/types",
+		"plugins/weir-cni/cmd",
 		"internal/history", "internal/history/copies",
 		"internal/mesh/meshapi", "internal/mesh/paths", "internal/mesh/peers", "internal/mesh/serviceplan",
 		"internal/service/speaker/files", "internal/service/speaker/plan", "internal/service/speaker/rollcall",

@@ -2,7 +2,7 @@
 //
 // testdata/COMMIT has what one node of the scene of test/formats stored: its directories data and
 // run, lab.json, an export of flows, the marks of its links, the keys of etcd and Weir's own
-// Kubernetes objects. Its folders mesh, egress and cluster come from slower scenes, which have the tag soak.
+// Kubernetes objects. Its folders mesh, egress, cluster and policies come from slower scenes, which have the tag soak.
 // Each gives a copy to a test. After adding a commit to test/compat/releases.txt, write its folder as root:
 //
 //	go test -tags soak ./test/formats -run TestTheProgramsStore -release COMMIT

@@ -27,7 +27,11 @@ json policy unused examples/shop --replay history.jsonl
 record weir policy suggest history.jsonl --output-dir suggested --shared --default-deny
 json policy suggest history.jsonl --output-dir suggested --replace
 json policy suggest history.jsonl --output-dir grouped --group-namespaces kubernetes.io/metadata.name=shop
+json policy suggest history.jsonl --output-dir coarse --per-namespace
+json policy suggest history.jsonl --output-dir coarse -n shop --replace
+record weir policy suggest history.jsonl --since 1h
 record weir policy suggest history.jsonl --denied --for ops/scanner
+record weir policy suggest history.jsonl --denied --for ops/scanner --to shop/api
 cp -r examples/shop mended
 json policy suggest history.jsonl --denied --for ops/scanner --into mended
 record weir policy suggest history.jsonl --require-settled
@@ -37,6 +41,7 @@ json fqdn clean
 json encryption status
 json encryption rotate
 json check enforcement
+record weir check enforcement -o wide
 json check enforcement -f extra.yaml
 json check enforcement -f extra.yaml --fail-on-removal
 json log level

@@ -46,6 +46,8 @@ record weir mesh join east west --kubeconfig missing
 record weir mesh status --kubeconfig missing
 record weir mesh leave west --kubeconfig missing
 record weir mesh leave west --dry-run --kubeconfig missing
+record weir help input
+record weir policy test examples/shop -o table
 record weir version -o json
 record weir status -o json
 record weir endpoint list -o json

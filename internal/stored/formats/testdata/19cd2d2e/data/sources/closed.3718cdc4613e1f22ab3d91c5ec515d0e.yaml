@@ -1,0 +1,1 @@
+{"apiVersion":"cilium.io/v2","kind":"CiliumNetworkPolicy","metadata":{"namespace":"default","name":"closed","uid":"f049d303-15a3-4ba2-91c3-668f4ac8521f"},"spec":{"endpointSelector":{},"ingress":[{}]}}

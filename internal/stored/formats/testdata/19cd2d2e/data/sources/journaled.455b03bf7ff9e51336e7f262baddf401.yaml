@@ -1,0 +1,1 @@
+{"apiVersion":"networking.k8s.io/v1","kind":"NetworkPolicy","metadata":{"namespace":"default","name":"journaled","uid":"84663958-5fae-4b77-80b0-f1e38dbd2c9d"},"spec":{"podSelector":{},"policyTypes":["Ingress"]}}

@@ -1,0 +1,1 @@
+{"apiVersion":"cilium.io/v2","kind":"CiliumEgressGatewayPolicy","metadata":{"name":"backup","uid":"a03f534d-f684-4e94-82bd-fb875e001e75","annotations":{"weir.net/failover":"node"}},"spec":{"destinationCIDRs":["198.51.100.0/25"],"egressGateway":{"interface":"eth0","nodeSelector":{}},"selectors":[{"podSelector":{"matchLabels":{"app":"db"}}}]}}

@@ -1,0 +1,1 @@
+{"apiVersion":"cilium.io/v2","kind":"CiliumEgressGatewayPolicy","metadata":{"name":"bank","uid":"a39b2644-3fd5-4387-a498-c096a1beef8f","annotations":{"weir.net/failover":"address"}},"spec":{"destinationCIDRs":["203.0.113.0/24"],"egressGateway":{"egressIP":"198.19.0.70","nodeSelector":{}},"selectors":[{"podSelector":{"matchLabels":{"app":"db"}}}]}}

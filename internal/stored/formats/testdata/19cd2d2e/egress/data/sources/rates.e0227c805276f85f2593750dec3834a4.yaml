@@ -1,0 +1,1 @@
+{"apiVersion":"cilium.io/v2","kind":"CiliumEgressGatewayPolicy","metadata":{"name":"rates","uid":"e95f4737-fef3-404d-98e2-ac378f12e198"},"spec":{"destinationCIDRs":["192.0.2.64/26"],"egressGateway":{"egressIP":"198.19.0.2","nodeSelector":{"matchLabels":{"kubernetes.io/hostname":"n2"}}},"excludedCIDRs":["192.0.2.96/28"],"selectors":[{"podSelector":{"matchLabels":{"app":"job"}}}]}}
