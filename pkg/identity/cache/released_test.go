@@ -25,7 +25,7 @@ func TestReleasedIdentitiesOpenWhole(t *testing.T) {
 func TestReleasedIdentitiesOfSharedPrefixesOpenWhole(t *testing.T) {
 	const name = "policies/data/identities.json"
 	formats.EachWith(t, name, func(t *testing.T, f formats.Fixture) {
-		require.Contains(t, string(f.Original(name)), labels.SharedPrefixLabels(netip.MustParsePrefix("20.0.0.0/32")).String())
+		require.Contains(t, string(f.Original(name)), labels.SharedPrefixLabels(netip.MustParsePrefix("20.0.0.0/32")).Key())
 		requireIdentitiesOpenWhole(t, f.Sub("policies"))
 	})
 }
