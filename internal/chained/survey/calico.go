@@ -22,7 +22,7 @@ func (c *cluster) checkCalicoPolicies(ctx context.Context) {
 }
 
 func (c *cluster) countCalicoPolicies(ctx context.Context) (count int, unread bool) {
-	for _, group := range []string{calicoPath, "/apis/projectcalico.org/v3"} { // the second may mirror the first
+	for _, group := range []string{calicoPath, calicoV3Path} {
 		if count > 0 {
 			break
 		}

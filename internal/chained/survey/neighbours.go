@@ -149,6 +149,6 @@ func (c *cluster) calicoUsesBPF(ctx context.Context) bool {
 	}
 
 	type felix struct{ Spec struct{ BPFEnabled bool } }
-	configs := list[felix](ctx, c, calicoPath+"/felixconfigurations", "Calico's FelixConfigurations")
+	configs := listOfCalico[felix](ctx, c, "/felixconfigurations", "Calico's FelixConfigurations")
 	return slices.ContainsFunc(configs, func(f felix) bool { return f.Spec.BPFEnabled })
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -15,6 +16,8 @@ import (
 const (
 	systemPath = "/api/v1/namespaces/kube-system"
 	calicoPath = "/apis/crd.projectcalico.org/v1"
+	// calicoV3Path may mirror calicoPath. Since Calico 3.32 it may also be the only one.
+	calicoV3Path = "/apis/projectcalico.org/v3"
 )
 
 // Reader reads from an API server, with a time limit for each request.
@@ -32,6 +35,9 @@ type cluster struct {
 	daemonSets   []appsv1.DaemonSet // those that should have a pod; GKE keeps idle ones for all its options
 	systemPods   []corev1.Pod
 	sawWorkloads bool // the three lists above are complete
+
+	podAddresses []netip.Addr // in all namespaces
+	sawAllPods   bool
 
 	agentNodes  []corev1.Node // where an agent would run
 	neighbours  []neighbour
@@ -77,6 +83,15 @@ func list[T any](ctx context.Context, c *cluster, path, what string) (all []T) {
 	}))
 	c.noteUnread(what, undecoded)
 	return all
+}
+
+// listOfCalico is list for a resource that Calico keeps in either of its groups.
+func listOfCalico[T any](ctx context.Context, c *cluster, resource, what string) []T {
+	failures := len(c.Unread)
+	if all := list[T](ctx, c, calicoPath+resource, what); len(all) > 0 || len(c.Unread) > failures {
+		return all
+	}
+	return list[T](ctx, c, calicoV3Path+resource, what)
 }
 
 func (c *cluster) noteUnread(what string, err error) {

@@ -39,6 +39,8 @@ func (c *cluster) checkRoom(ctx context.Context) {
 		return
 	}
 
+	c.sawAllPods = true
+
 	var names, reasons, silent []string
 	for _, n := range c.agentNodes {
 		if len(n.Status.Allocatable) == 0 {
@@ -64,7 +66,7 @@ func (c *cluster) checkRoom(ctx context.Context) {
 	}
 }
 
-// readUsedRoom sums the requests of all pods by their nodes. It keeps no Pod, because a cluster may have very many.
+// readUsedRoom sums the requests of all pods by their nodes. It keeps only their addresses, because a cluster may have very many.
 func (c *cluster) readUsedRoom(ctx context.Context) (map[string]room, error) {
 	used := map[string]room{}
 	var undecoded error
@@ -72,8 +74,9 @@ func (c *cluster) readUsedRoom(ctx context.Context) (map[string]room, error) {
 		var pod corev1.Pod
 		if err := json.Unmarshal(text, &pod); err != nil {
 			undecoded = err
-		} else if pod.Status.Phase != corev1.PodSucceeded && pod.Status.Phase != corev1.PodFailed {
+		} else if !hasEnded(&pod) {
 			used[pod.Spec.NodeName] = used[pod.Spec.NodeName].plus(requestsOf(&pod))
+			c.podAddresses = append(c.podAddresses, podAddresses(pod)...)
 		}
 	})
 	return used, errors.Join(err, undecoded)

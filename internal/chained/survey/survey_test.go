@@ -127,8 +127,12 @@ func TestFindingsSayWhatWillNotWork(t *testing.T) {
 
 func TestTheCommandHasWhatThePlatformNeeds(t *testing.T) {
 	pools := func(list string) objects {
-		return objects{"daemonsets": daemonSet("calico-node", "", ""), "ippools": list}
+		const pods = `{status: {podIPs: [{ip: 192.168.5.1}, {ip: 'fd00::5'}]}}, {status: {podIPs: [{ip: 172.16.0.5}]}}, {status: {podIPs: [{ip: 10.0.5.1}]}},
+  {status: {podIPs: [{ip: 192.0.2.5}]}}, {spec: {hostNetwork: true}, status: {podIPs: [{ip: 10.7.0.1}]}}, {status: {phase: Failed, podIPs: [{ip: 10.7.0.2}]}}`
+		return objects{"daemonsets": daemonSet("calico-node", "", ""), "ippools": list, "pods": pods}
 	}
+	canal := pools("{spec: {cidr: 192.168.0.0/16}}")
+	canal["daemonsets"] = daemonSet("calico-node", "env: [{name: USE_POD_CIDR, value: 'true'}]", "")
 	for _, c := range []struct {
 		name    string
 		objects objects
@@ -141,6 +145,8 @@ func TestTheCommandHasWhatThePlatformNeeds(t *testing.T) {
 		{"a folder with a command", installingInto("/a,b=$(c)"), ""},
 		{"Calico's pools of pods", pools("{spec: {cidr: 192.168.0.0/16}}, {spec: {cidr: 'fd00::/48'}}, {spec: {cidr: 172.16.0.0/12, disabled: true}}," +
 			"{spec: {cidr: 192.0.2.0/24, allowedUses: [LoadBalancer]}}"), " --set 'podCIDRs={192.168.0.0/16,fd00::/48}'"},
+		{"pools without a running pod", pools("{spec: {cidr: 192.168.0.0/16}}, {spec: {cidr: 10.7.0.0/16}}, {spec: {cidr: 'fd07::/48'}}"), " --set 'podCIDRs={192.168.0.0/16}'"},
+		{"Canal", canal, ""},
 		{"a pool with a node", pools("{spec: {cidr: 10.0.0.0/16}}"), ""},
 		{"Azure's overlay", objects{"nodes": labelled("kubernetes.azure.com/podnetwork-type: overlay")}, " --set 'podCIDRs={10.244.0.0/16}'"},
 		{"Azure's subnets", objects{"daemonsets": daemonSet("azure-cns", "", "")}, ""},

@@ -90,7 +90,7 @@ func (c *cluster) podCIDRs(ctx context.Context) (out []netip.Prefix) {
 		c.warn("shared-range",
 			"pods may share their subnets with other hosts, so a new pod counts as world until other nodes know its address",
 			"leave podCIDRs empty, or those hosts may count as pods")
-	case c.runs(calico):
+	case c.runs(calico) && !c.runsWith(calico, "USE_POD_CIDR"): // with it, pods get their addresses from the Nodes
 		out = c.calicoPools(ctx)
 	}
 
@@ -100,7 +100,8 @@ func (c *cluster) podCIDRs(ctx context.Context) (out []netip.Prefix) {
 	return out
 }
 
-// calicoPools leaves out the pools that give no pod an address; they often stand for outside networks.
+// calicoPools leaves out the pools that give no pod an address. They often stand for outside networks,
+// and calico-node makes a default pool also where another plugin assigns the addresses.
 func (c *cluster) calicoPools(ctx context.Context) []netip.Prefix {
 	type pool struct {
 		Spec struct {
@@ -111,14 +112,41 @@ func (c *cluster) calicoPools(ctx context.Context) []netip.Prefix {
 	}
 
 	var texts []string
-	for _, p := range list[pool](ctx, c, calicoPath+"/ippools", "Calico's IPPools") {
+	for _, p := range listOfCalico[pool](ctx, c, "/ippools", "Calico's IPPools") {
 		s := p.Spec
 		forPods := len(s.AllowedUses) == 0 || slices.Contains(s.AllowedUses, "Workload")
 		if forPods && !s.Disabled && s.NodeSelector != "!all()" {
 			texts = append(texts, s.CIDR)
 		}
 	}
-	return parsePrefixes(texts)
+
+	used := slices.Concat(c.podAddresses, podAddresses(c.systemPods...))
+	return slices.DeleteFunc(parsePrefixes(texts), func(p netip.Prefix) bool {
+		isUnused := !slices.ContainsFunc(used, p.Contains)
+		if isUnused && !c.sawAllPods {
+			c.Unseen = append(c.Unseen, fmt.Sprintf("whether pods outside kube-system use Calico's pool %s, which podCIDRs lacks", p))
+		}
+		return isUnused
+	})
+}
+
+// podAddresses returns the addresses that belong to pods, and not to their nodes.
+func podAddresses(pods ...corev1.Pod) (out []netip.Addr) {
+	for _, pod := range pods {
+		if pod.Spec.HostNetwork || hasEnded(&pod) {
+			continue
+		}
+		for _, ip := range pod.Status.PodIPs {
+			if a, err := netip.ParseAddr(ip.IP); err == nil {
+				out = append(out, a)
+			}
+		}
+	}
+	return out
+}
+
+func hasEnded(pod *corev1.Pod) bool {
+	return pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
 }
 
 // serviceCIDRs returns none if the chart's default fits.
