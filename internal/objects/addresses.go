@@ -44,7 +44,7 @@ type Claims interface {
 	PrefixAt(a netip.Addr) string
 	// HasPrefixes reports whether pods are expected to stay in the prefixes of their nodes.
 	HasPrefixes() bool
-	// Node returns a node with the addresses that it owns, or nil.
+	// Node returns the result of CheckNode for a node, or nil.
 	Node(name string) *workload.Node
 }
 
@@ -97,6 +97,16 @@ func CheckNode(n *workload.Node, at Place, c Claims) (*workload.Node, []source.P
 		n.PodCIDRs = prefixes
 	}
 	return n, problems
+}
+
+// WithoutPodAddresses removes the addresses that a node lists, but that its pods have.
+func WithoutPodAddresses(n *workload.Node, c Claims) *workload.Node {
+	isOfPod := func(a netip.Addr) bool { return c.PodAt(a) != "" }
+	if slices.ContainsFunc(n.Addresses, isOfPod) {
+		n = new(*n)
+		n.Addresses = slices.DeleteFunc(slices.Clone(n.Addresses), isOfPod)
+	}
+	return n
 }
 
 // PrefixHeir returns the node that has taken a whole prefix of a silent node over; empty: none.
@@ -178,8 +188,8 @@ func CheckPod(p *workload.Pod, at Place, c Claims, o Options) (*workload.Pod, []
 	return p, problems
 }
 
-// PodRefusal says why a pod cannot have an address; empty: it can. It asks PodAt only for a pod in
-// the network of its node.
+// PodRefusal says why a pod cannot have an address; empty: it can. Of the addresses that Nodes list, it
+// can have only a further one of its own node. It asks PodAt only for a pod in the network of its node.
 func PodRefusal(p *workload.Pod, a netip.Addr, c Claims, o Options) string {
 	if why := workload.NoHostAddress(a); why != "" {
 		return why
@@ -187,15 +197,15 @@ func PodRefusal(p *workload.Pod, a netip.Addr, c Claims, o Options) string {
 
 	node := c.NodeAt(a)
 	switch {
-	case !p.HostNetwork && node != "":
+	case !p.HostNetwork && node != "" && (node != p.Node || !c.Node(node).IsFurther(a)):
 		return "is an address of node " + node
 	case !p.HostNetwork:
+	case c.PodAt(a) != "":
+		return "is an address of Pod " + c.PodAt(a)
 	case node != "" && node != p.Node && p.Node != "":
 		return fmt.Sprintf("is an address of node %s, and the pod uses the network of node %s,", node, p.Node)
 	case node != "":
 		return ""
-	case c.PodAt(a) != "":
-		return "is an address of Pod " + c.PodAt(a)
 	case len(orZero(c.Node(p.Node)).Addresses) > 0:
 		return "is not an address of node " + p.Node + ", whose network the pod uses,"
 	}

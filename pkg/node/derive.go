@@ -216,7 +216,10 @@ func (n *Node) sayNodes(txn statedb.ReadTxn, want map[string]said) {
 		case row.APIServer:
 			servers = append(servers, row)
 		case row.Local || row.Name == n.cfg.Name:
-			put("node/"+row.Name, say(ipcache.SourceLocal, host, row.Addresses))
+			// An endpoint may have a further address before its Pod object does, and must win then.
+			isFixed := func(a netip.Addr) bool { return !row.IsFurther(a) }
+			put("node/"+row.Name, say(ipcache.SourceLocal, host, slices.DeleteFunc(slices.Clone(row.Addresses), row.IsFurther)))
+			put("further/"+row.Name, say(ipcache.SourceKubernetes, host, slices.DeleteFunc(slices.Clone(row.Addresses), isFixed)))
 			for _, a := range row.Addresses {
 				own[a] = true
 			}
