@@ -19,10 +19,9 @@
 /* As in pkg/datapath/ruleset: the packet's flow has bypassed the stack, so it is not masqueraded. */
 #define MARK_BYPASSED 0x07000000
 
-/* The neighbour whose pods have the address; NULL: their packets pass the stack. */
-static __always_inline const struct node_hop *find_hop(const __be32 *addr, const __u8 family)
+static __always_inline const struct node_hop *lookup_hop(const __be32 *addr, const __u8 family, const __u8 filtered)
 {
-	struct ipcache_key key = { .prefixlen = family == FAMILY_V4 ? 64 : 160, .family = family };
+	struct ipcache_key key = { .prefixlen = family == FAMILY_V4 ? 64 : 160, .family = family, .pad = { filtered } };
 
 #ifdef CHAINED
 	return NULL;
@@ -30,6 +29,19 @@ static __always_inline const struct node_hop *find_hop(const __be32 *addr, const
 	for (int i = 0; i < address_words(family); i++)
 		key.ip6[i] = addr[i];
 	return bpf_map_lookup_elem(&weir_nodes, &key);
+}
+
+/* The neighbour whose pods have the address; NULL: their packets pass the stack. */
+static __always_inline const struct node_hop *find_hop(const __be32 *addr, const __u8 family)
+{
+	return lookup_hop(addr, family, 0);
+}
+
+/* The same, also while the node's firewall must see the packets between pods. The entries then have other keys,
+ * so that the bypass needs no further test. */
+static __always_inline const struct node_hop *find_neighbour(const __be32 *addr, const __u8 family)
+{
+	return lookup_hop(addr, family, 0) ?: lookup_hop(addr, family, 1);
 }
 
 /* For a pod's packet to no local pod: CT_STACK, or 0 if it bypasses the stack. e is the entry of

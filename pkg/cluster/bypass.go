@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net/netip"
 	"strings"
@@ -26,17 +27,25 @@ type Bypass struct {
 	Rejudge func() error // makes open flows be judged again
 
 	Exits *outside.Exits // for Weir's own programs; may be nil
+	Log   *slog.Logger
+
+	firewall *firewall
 }
 
 // bypassed is the state of the kernel after the last successful check.
 type bypassed struct {
-	hops    map[netip.Prefix]nodemap.Hop
-	program uint32
-	uplinks map[int]bool // by index
+	hops     map[netip.Prefix]nodemap.Hop
+	filtered bool // see firewall
+	program  uint32
+	uplinks  map[int]bool // by index
 }
 
 // StartBypass lets the next check set the bypass up, or remove that of an earlier agent.
-func (c *Cluster) StartBypass(b Bypass) { c.bypass.Store(&b) }
+func (c *Cluster) StartBypass(b Bypass) {
+	b.firewall = &firewall{}
+	b.firewall.obstacle.Store(new(""))
+	c.bypass.Store(&b)
+}
 
 // bypassStep maintains the programs on the uplinks and the map of neighbours.
 func (c *Cluster) bypassStep() upkeep.Step {
@@ -66,11 +75,23 @@ func (c *Cluster) bypassStep() upkeep.Step {
 // Otherwise a connection would leave around the stack, and its answers would pass through it.
 func (c *Cluster) ensureBypass(ctx context.Context, b *Bypass, r *upkeep.Result) error {
 	was, now := c.bypassed, &bypassed{uplinks: map[int]bool{}}
-	if c.cfg.MultiNode && c.cfg.Bypass && c.cfg.StrictSources && b.Ready() {
+	if c.cfg.MultiNode && c.cfg.Bypass && c.cfg.StrictSources {
 		now.hops = c.hops()
 	}
-	for _, h := range now.hops {
+	traffic := c.podTraffic(now.hops)
+	now.filtered = b.firewall.mustFilter(ctx, traffic)
+	if len(now.hops) > 0 && !b.Ready() {
+		now.hops = nil
+	}
+	for prefix, h := range now.hops {
+		h.Filtered = now.filtered
+		now.hops[prefix] = h
 		now.uplinks[h.IfIndex] = true
+	}
+	if now.filtered && (was == nil || !was.filtered) {
+		if err := b.endBypass(traffic.Remote, now.hops); err != nil {
+			return err
+		}
 	}
 	if b.Exits != nil && b.Exits.InUse() {
 		if err := addOuterDevices(now.uplinks); err != nil {

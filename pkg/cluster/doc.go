@@ -31,6 +31,7 @@
 //   - The tunnel's map is filled and its programs are attached before its device comes up.
 //     While the tunnel cannot be set up, no route is changed.
 //   - An uplink has its program before weir_nodes names it, and loses it afterwards.
+//   - No packet bypasses a rule of the firewall that could drop it. Netfilter learns of the open connections before their bypass ends.
 //   - Packets from the prefix of a node on the same link are dropped until the node's MAC is
 //     known. A node that stops answering keeps its route and its last MAC.
 //   - A further MAC or link counts for a node only if the reply to a probe has come from it. It outlasts

@@ -22,7 +22,7 @@ import (
 func TestTCPBetweenPodsBypassesTheStack(t *testing.T) {
 	p := startPair(t, testutils.Kernel(t, tools...), "--masquerade=nftables")
 	for _, n := range p.Boxes {
-		box.Sh(t, n.Node(), "nft 'table inet w { counter seen {}; chain f { type filter hook forward priority 0; meta l4proto tcp meta length gt 200 counter name seen; ct state invalid drop; }; }'")
+		box.Sh(t, n.Node(), "nft 'table inet w { counter seen {}; chain f { type filter hook forward priority 0; meta l4proto tcp meta length gt 200 counter name seen; jump KUBE-FORWARD; }; chain KUBE-FORWARD { ct state invalid drop; }; }'")
 	}
 	var ends [][2]net.Conn
 	connect := func() {

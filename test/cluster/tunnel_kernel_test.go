@@ -86,7 +86,7 @@ func (p tunnelPair) allEndsMeet(t *testing.T) {
 		ip saddr 10.77.0.0/16 drop; ip daddr 10.77.0.0/16 drop; ip6 saddr fd00:77::/32 drop; ip6 daddr fd00:77::/32 drop; %s udp dport 8472 drop; }; }'`,
 		[]string{"ether type ip6", "ether type ip"}[p.outer])
 	for _, n := range p.Boxes {
-		box.Sh(t, n.Node(), "sysctl net.ipv4.conf.all.rp_filter=1; nft 'table inet w { chain f { type filter hook forward priority 0; ct state invalid drop; }; }'")
+		box.Sh(t, n.Node(), "sysctl net.ipv4.conf.all.rp_filter=1; nft 'table inet w { chain f { type filter hook forward priority 0; jump KUBE-FORWARD; }; chain KUBE-FORWARD { ct state invalid drop; }; }'")
 	}
 	p.n2.Serve(p.n2.Node(), tcp80, udp53)
 	frontends := []netip.Addr{netip.MustParseAddr("10.96.0.1"), netip.MustParseAddr("fd00:96::1")}

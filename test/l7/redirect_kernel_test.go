@@ -173,14 +173,17 @@ func (w *world) eachFlow(t *testing.T, fn func(ctmap.Flow)) {
 	}
 }
 
+// The drops are in chains of kube-proxy, because others would end the bypass of the stack.
 func (w *world) hostileNodes(t *testing.T) {
 	for _, node := range w.Boxes {
 		sh(t, node.Node(), `sysctl -qw net.ipv4.conf.all.rp_filter=1 net.ipv4.conf.all.src_valid_mark=1 net.ipv4.tcp_fwmark_accept=1
 nft -f - <<END
 table inet hostile {
-	chain early { type filter hook prerouting priority 0; meta l4proto { tcp, udp } ct state invalid drop; meta mark set 0x0f000f00; }
-	chain loose { type filter hook prerouting priority 10; meta nfproto ipv6 meta l4proto { tcp, udp } fib saddr . mark oif missing drop; }
-	chain passing { type filter hook forward priority 0; ct state invalid drop; }
+	chain early { type filter hook prerouting priority 0; meta l4proto { tcp, udp } jump KUBE-FORWARD; meta mark set 0x0f000f00; }
+	chain loose { type filter hook prerouting priority 10; meta nfproto ipv6 meta l4proto { tcp, udp } jump KUBE-PROXY-FIREWALL; }
+	chain passing { type filter hook forward priority 0; jump KUBE-FORWARD; }
+	chain KUBE-FORWARD { ct state invalid drop; }
+	chain KUBE-PROXY-FIREWALL { fib saddr . mark oif missing drop; }
 	chain services { type nat hook prerouting priority -100; ip daddr %s dnat to %s; ip6 daddr %s dnat to %s; }
 	chain leaving { type nat hook postrouting priority 100; ip daddr %s masquerade; ip6 daddr %s masquerade; }
 }

@@ -24,7 +24,7 @@ var router = addrs("198.19.0.254", "fd00:198:19::254")
 func TestKindsOfNetworks(t *testing.T) {
 	s := startSite(t, testutils.Kernel(t, append(tools, testutils.Tool("ping"))...), "native")
 	for _, n := range []end{s.n1, s.n2} {
-		box.Sh(s, n.ns, "nft 'table inet w { counter seen {}; chain f { type filter hook forward priority 0; meta l4proto tcp counter name seen; ct state invalid drop; }; }'")
+		box.Sh(s, n.ns, "nft 'table inet w { counter seen {}; chain f { type filter hook forward priority 0; meta l4proto tcp counter name seen; jump KUBE-FORWARD; }; chain KUBE-FORWARD { ct state invalid drop; }; }'")
 	}
 	for _, check := range []struct {
 		name string

@@ -14,6 +14,7 @@ import (
 const (
 	Accept = "ACCEPT"
 	Drop   = "DROP"
+	Queue  = "QUEUE"
 	Return = "RETURN"
 )
 
@@ -46,7 +47,7 @@ type Extension struct {
 var builtIn = []string{"PREROUTING", "INPUT", "FORWARD", "OUTPUT", "POSTROUTING"}
 
 // verdicts are the negative values of the standard target. The others are offsets of entries.
-var verdicts = map[int32]string{-1: Drop, -2: Accept, -5: Return}
+var verdicts = map[int32]string{-1: Drop, -2: Accept, -4: Queue, -5: Return}
 
 const (
 	headTarget = "ERROR" // of the entry before a user's chain, with its name, and of the table's last entry
@@ -54,6 +55,14 @@ const (
 	extensionName = 2 // offsets in struct xt_entry_match and xt_entry_target, which begin with their size
 	extensionData = 32
 	nameSize      = 29
+)
+
+// The bits of an entry's inversions, in both families.
+const (
+	invertsIn          = 0x01
+	invertsOut         = 0x02
+	invertsSource      = 0x08
+	invertsDestination = 0x10
 )
 
 var errDamaged = errors.New("its sizes do not fit")
@@ -179,6 +188,19 @@ func (f Family) parseConditions(b []byte) (r Rule) {
 	inversions := b[f.flagsOffset+1]
 	r.Goto = flags&f.gotoFlag != 0
 	r.Undecoded = !hasSource || !hasDestination || protocol != 0 || flags&^f.gotoFlag != 0 || inversions != 0
+
+	if inversions&invertsIn != 0 {
+		r.In = ""
+	}
+	if inversions&invertsOut != 0 {
+		r.Out = ""
+	}
+	if inversions&invertsSource != 0 {
+		r.Source = netip.Prefix{}
+	}
+	if inversions&invertsDestination != 0 {
+		r.Destination = netip.Prefix{}
+	}
 	return r
 }
 

@@ -7,9 +7,11 @@
 // and firewalld set them up, and the accept rules for the pods' pools that they
 // lack. Keep inserts such rules, Withdraw removes them.
 //
+// FindDrop finds a rule of another program that could drop the packets between pods of two nodes.
+//
 // # Neighbours
 //
-// Called by pkg/upkeep. It reads nftables, and so the rules of iptables-nft, through
+// Called by pkg/upkeep and pkg/cluster. It reads nftables, and so the rules of iptables-nft, through
 // internal/linux/nft, and the tables of iptables-legacy through internal/linux/xtables.
 // It runs iptables-legacy only to change those.
 //

@@ -197,12 +197,16 @@ func without(rules, others []Rule) []Rule {
 	return slices.DeleteFunc(slices.Clone(rules), func(r Rule) bool { return slices.ContainsFunc(others, r.same) })
 }
 
-// Legacy reports whether the kernel has a filter table of iptables-legacy.
+// Legacy reports whether the kernel has a table of iptables-legacy that can drop packets.
 func Legacy() bool {
-	return slices.ContainsFunc(xtables.Families, func(f xtables.Family) bool {
-		present, _ := f.Has(legacyTable) // Look reports the error
-		return present
-	})
+	for _, f := range xtables.Families {
+		for _, name := range droppingLegacyTables {
+			if present, _ := f.Has(name); present { // Look reports the error
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // Keep inserts the missing rules, moves those that stand before kube-proxy's checks, and removes rules of

@@ -3,6 +3,7 @@ package filter
 import (
 	"bytes"
 	"net/netip"
+	"slices"
 
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
@@ -23,17 +24,21 @@ func legacyChain(family xtables.Family, podLinks string) (seen, error) {
 	if chains[forward.Name].Policy == xtables.Drop {
 		forward.Drops = "policy"
 	}
-	return table(func(name string) (entries []entry, _ error) {
+	return legacyRules(chains, podLinks).read(forward)
+}
+
+func legacyRules(chains map[string]xtables.Chain, podLinks string) table {
+	return func(name string) (entries []entry, _ error) {
 		for _, r := range chains[name].Rules {
 			entries = append(entries, legacyEntry(r, podLinks))
 		}
 		return entries, nil
-	}).read(forward)
+	}
 }
 
 // legacyEntry knows the same conditions as match: just one prefix, one device, the links of pods or the mark of node ports.
 func legacyEntry(r xtables.Rule, podLinks string) entry {
-	e := entry{verdict: legacyVerdict(r)}
+	e := entry{verdict: legacyVerdict(r), mayDrop: slices.Contains(decidingTargets, r.Target)}
 
 	var conditions []accepts
 	if r.Undecoded {
@@ -60,6 +65,7 @@ func legacyEntry(r xtables.Rule, podLinks string) entry {
 		}
 	}
 
+	e.needs = conditions
 	switch len(conditions) {
 	case 0:
 		e.matches.everything = true

@@ -92,8 +92,10 @@ func Look(ctx context.Context, pools []netip.Prefix, podLinks string) (State, er
 
 // entry is a rule of either back end.
 type entry struct {
-	matches accepts // the packets that meet its conditions; none if these are unknown
+	matches accepts   // the packets that meet its conditions; none if these are unknown
+	needs   []accepts // its known conditions, each of which a packet must meet
 	verdict expr.Verdict
+	mayDrop bool // it leaves the verdict to a map or to a program
 	comment string
 	handle  uint64 // of nft
 }

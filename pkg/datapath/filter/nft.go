@@ -81,7 +81,14 @@ func nftTable(conn nft.Conn, t *nftables.Table, podLinks string) table {
 		rules, err := conn.Rules(t, chain)
 		for _, r := range rules {
 			conditions, verdict := split(r)
-			entries = append(entries, entry{matches: match(conditions, t.Family, podLinks), verdict: verdict, comment: r.Comment, handle: r.Handle})
+			entries = append(entries, entry{
+				matches: match(conditions, t.Family, podLinks),
+				needs:   matchEach(conditions, t.Family, podLinks),
+				verdict: verdict,
+				mayDrop: slices.ContainsFunc(r.Exprs, decidesElsewhere),
+				comment: r.Comment,
+				handle:  r.Handle,
+			})
 		}
 		return entries, err
 	}

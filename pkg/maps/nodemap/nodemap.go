@@ -25,6 +25,8 @@ type Hop struct {
 	Via     netip.Addr // of the prefix's family
 	MAC     types.MAC  // from which its packets must come
 	Tunnel  bool       // the device is the tunnel, which needs no neighbour lookup
+	// Filtered says that TCP between pods must pass the stack. Only the programs for outside clients find such a hop.
+	Filtered bool
 }
 
 // value is struct node_hop.
@@ -61,11 +63,18 @@ func (n *Map) Close() error { return n.m.Close() }
 // Replace makes hops the content of the map, and returns the number of entries that differed. A
 // prefix moves to another neighbour by one write.
 func (n *Map) Replace(hops map[netip.Prefix]Hop) (changed int, err error) {
-	return replace(n.m, Name, hops, func(h Hop) value {
+	return replace(n.m, Name, hops, func(k *bpf.PrefixKey, h Hop) value {
+		k.Pad[0] = flag(h.Filtered)
 		v := value{IfIndex: uint32(h.IfIndex), MAC: h.MAC, Tunnel: uint16(flag(h.Tunnel))}
 		copy(v.Via[:], h.Via.AsSlice())
 		return v
 	})
+}
+
+// Bypasses reports whether the map has a hop that is not Filtered.
+func (n *Map) Bypasses() (found bool, err error) {
+	err = bpf.Each(n.m, func(k bpf.PrefixKey, _ value) { found = found || k.Pad[0] == 0 })
+	return found, err
 }
 
 func flag(on bool) uint8 {
@@ -75,14 +84,15 @@ func flag(on bool) uint8 {
 	return 0
 }
 
-func replace[E any, V comparable](m *ebpf.Map, name string, entries map[netip.Prefix]E, encode func(E) V) (changed int, err error) {
+func replace[E any, V comparable](m *ebpf.Map, name string, entries map[netip.Prefix]E, encode func(*bpf.PrefixKey, E) V) (changed int, err error) {
 	missing := make(map[bpf.PrefixKey]V, len(entries))
 	for p, e := range entries {
 		k, err := bpf.NewPrefixKey(p)
 		if err != nil {
 			return 0, err
 		}
-		missing[k] = encode(e)
+		v := encode(&k, e)
+		missing[k] = v
 	}
 	var surplus []bpf.PrefixKey
 	err = bpf.Each(m, func(k bpf.PrefixKey, v V) {

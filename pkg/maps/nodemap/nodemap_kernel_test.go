@@ -27,7 +27,7 @@ func TestReplaceWritesOnlyTheDifference(t *testing.T) {
 	defer os.Remove(root.Map(Name))
 	defer m.Close()
 	v4, v6 := netip.MustParsePrefix("10.1.2.0/24"), netip.MustParsePrefix("fd00:2::/64")
-	hops := map[netip.Prefix]Hop{v4: {2, netip.MustParseAddr("192.0.2.2"), types.MAC{2}, false}, v6: {2, netip.MustParseAddr("2001:db8::2"), types.MAC{2}, false}}
+	hops := map[netip.Prefix]Hop{v4: {2, netip.MustParseAddr("192.0.2.2"), types.MAC{2}, false, false}, v6: {2, netip.MustParseAddr("2001:db8::2"), types.MAC{2}, false, false}}
 	replace := func(want int) {
 		t.Helper()
 		changed, err := m.Replace(hops)
@@ -36,11 +36,20 @@ func TestReplaceWritesOnlyTheDifference(t *testing.T) {
 	}
 	replace(2)
 	replace(0)
-	hops[v4] = Hop{3, netip.MustParseAddr("192.0.2.3"), types.MAC{4}, true}
+	hops[v4] = Hop{3, netip.MustParseAddr("192.0.2.3"), types.MAC{4}, true, false}
 	delete(hops, v6)
 	replace(2)
 	var found value
 	require.NoError(t, m.Map().Lookup(bpf.PrefixKey{PrefixLen: 64, Family: 1, Address: [16]byte{10, 1, 2, 9}}, &found))
 	require.Equal(t, value{IfIndex: 3, Via: [16]byte{192, 0, 2, 3}, MAC: types.MAC{4}, Tunnel: 1}, found)
 	replace(0)
+
+	for _, filtered := range []bool{true, false} {
+		hops[v4] = Hop{IfIndex: 3, Filtered: filtered}
+		replace(2)
+		replace(0)
+		bypasses, err := m.Bypasses()
+		require.NoError(t, err)
+		require.Equal(t, !filtered, bypasses)
+	}
 }

@@ -82,7 +82,7 @@ func (t *Tunnels) Close() error { return t.m.Close() }
 
 // Replace is like that of Map.
 func (t *Tunnels) Replace(peers map[netip.Prefix]Peer) (changed int, err error) {
-	return replace(t.m, TunnelsName, peers, func(p Peer) peer {
+	return replace(t.m, TunnelsName, peers, func(_ *bpf.PrefixKey, p Peer) peer {
 		v := peer{Family: bpf.FamilyV6, Shared: flag(p.Shared), Store: p.Store}
 		if p.Local.Is4() {
 			v.Family = bpf.FamilyV4

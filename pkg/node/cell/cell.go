@@ -125,6 +125,7 @@ func start(ctx context.Context, m starting) error {
 
 type bypass struct {
 	cell.In
+	Log       *slog.Logger
 	Cluster   *cluster.Cluster
 	Keeper    *upkeep.Keeper
 	Maps      *pinned.Maps
@@ -144,7 +145,7 @@ func (m bypass) ready() bool {
 
 func startBypass(_ context.Context, m bypass) error {
 	m.Cluster.StartBypass(cluster.Bypass{
-		Nodes: m.Maps.Nodes, Program: m.Datapath.Uplink, Ready: m.ready, Rejudge: m.Maps.Config.BumpRevisions,
+		Nodes: m.Maps.Nodes, Program: m.Datapath.Uplink, Ready: m.ready, Rejudge: m.Maps.Config.BumpRevisions, Log: m.Log,
 		Exits: &outside.Exits{Maps: m.Maps.Exits, Loader: m.Loader, Flows: []*ctmap.Map{m.Maps.CT4, m.Maps.CT6}},
 	})
 	m.Keeper.Wake()
