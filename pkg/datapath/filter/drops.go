@@ -68,7 +68,8 @@ func (p PodTraffic) findInNft(ctx context.Context) (found string, err error) {
 			if base.Family == "" || c.Hooknum == nil || forwardingHooks[*c.Hooknum] == "" || !isForeignTable(base.Table) {
 				continue
 			}
-			if found, err = p.findFrom(base, nftTable(conn, c.Table, p.PodLinks)); found != "" || err != nil {
+			found, err = p.findFrom(base, nftTable(conn, c.Table, p.PodLinks))
+			if found != "" || err != nil {
 				return err
 			}
 		}
@@ -169,7 +170,8 @@ func (s search) walk(chain string) (fate, error) {
 
 		f := fate{accepted: e.verdict.Kind == expr.VerdictAccept}
 		if e.verdict.Chain != "" {
-			if f, err = s.follow(e.verdict.Chain); f.number > 0 || err != nil {
+			f, err = s.follow(e.verdict.Chain)
+			if f.number > 0 || err != nil {
 				return f, err
 			}
 		}
