@@ -184,7 +184,7 @@ func (c *claims) markAddress(a netip.Addr) {
 	for _, pod := range c.pods[a] {
 		c.dirty[pod.ID] = true
 	}
-	for _, node := range c.tunnels[a] {
+	for _, node := range slices.Concat(c.nodes[a], c.tunnels[a]) {
 		c.dirty[kinds.Node+"/"+node] = true
 	}
 	if slices.Contains(c.services[a], workload.APIServerService) {
@@ -195,7 +195,9 @@ func (c *claims) markAddress(a netip.Addr) {
 // isStray reports whether a pod belongs into strays.
 func (c *claims) isStray(p *workload.Pod) bool {
 	node := c.Node(p.Node)
-	isOutside := func(a netip.Addr) bool { return c.NodeAt(a) == "" && !objects.InPrefixes(node, a) }
+	isOutside := func(a netip.Addr) bool {
+		return (c.NodeAt(a) == "" || node.IsFurther(a)) && !objects.InPrefixes(node, a)
+	}
 	return !p.Ended() && slices.ContainsFunc(p.IPs, isOutside)
 }
 

@@ -1,7 +1,6 @@
 package ingest
 
 import (
-	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -79,9 +78,6 @@ func (w *workloads) preview(files []File) (references rows, shared map[string]st
 
 	next := w.resolve(files, isWorkload, nil)
 	shared = w.shared(next)
-	if !w.options.Tunnels { // then no reference depends on a pod
-		maps.DeleteFunc(next, func(id string, _ []*objects.Object) bool { return strings.HasPrefix(id, kinds.Pod+"/") })
-	}
 
 	undo := w.set(next, w.replace)
 	references = rows{}
@@ -118,7 +114,7 @@ func (w *workloads) row(id string) (any, []source.Problem) {
 	case *workload.Node:
 		row, problems := objects.CheckNode(v, o.Place(), w)
 		row, more := objects.CheckTunnels(row, o.Place(), w)
-		return row, append(problems, more...)
+		return objects.WithoutPodAddresses(row, w), append(problems, more...)
 	case *workload.Service:
 		row := *v
 		row.Slices, _ = w.slicesOf(v.Key())

@@ -73,6 +73,7 @@ func (s *Snapshot) dropForeign(r *collector, o Options) (problems []source.Probl
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Nodes)) {
 		s.Nodes[name], more = objects.CheckTunnels(s.Nodes[name], objects.Place(s.nodePlaces[name]), c)
+		s.Nodes[name] = objects.WithoutPodAddresses(s.Nodes[name], c)
 		problems = append(problems, more...)
 	}
 	s.APIServer, more = objects.CheckAPIServer(servers, r.server, c)

@@ -96,8 +96,8 @@ func randomObject(r *rand.Rand) string {
 		namespace, n, app, r.IntN(4), r.IntN(6) == 0, pick("Running", "Running", "Succeeded"), address())
 	return pick(pod, pod, pod,
 		fmt.Sprintf("{apiVersion: v1, kind: Namespace, metadata: {name: %s, labels: {team: %s}}}", namespace, app),
-		fmt.Sprintf("{apiVersion: v1, kind: Node, metadata: {name: n%d, labels: {role: %s}, annotations: {projectcalico.org/IPv4IPIPTunnelAddr: %s}}, spec: {podCIDRs: [%s]}, status: {addresses: [{type: InternalIP, address: %s}], conditions: [%s]}}",
-			n, app, address(), pick("", "10.0.0.0/16", fmt.Sprintf("10.0.%d.0/24", r.IntN(3))), pick(address(), fmt.Sprintf("192.0.2.%d", 1+n)), pick("", "", silentEarly, silentLate)),
+		fmt.Sprintf("{apiVersion: v1, kind: Node, metadata: {name: n%d, labels: {role: %s}, annotations: {projectcalico.org/IPv4IPIPTunnelAddr: %s}}, spec: {podCIDRs: [%s]}, status: {addresses: [{type: InternalIP, address: %s}, {type: InternalIP, address: %s}], conditions: [%s]}}",
+			n, app, address(), pick("", "10.0.0.0/16", fmt.Sprintf("10.0.%d.0/24", r.IntN(3))), pick(address(), fmt.Sprintf("192.0.2.%d", 1+n)), address(), pick("", "", silentEarly, silentLate)),
 		fmt.Sprintf("{apiVersion: v1, kind: Service, metadata: {namespace: %s, name: %s, labels: {app: %s}}, spec: {%sclusterIP: %s, ports: [{port: 80}]}}",
 			namespace, service, app, spec, pick(address(), "10.96.0.1")),
 		fmt.Sprintf("{apiVersion: discovery.k8s.io/v1, kind: EndpointSlice, metadata: {namespace: %s, name: e%d, labels: {kubernetes.io/service-name: %s}}, addressType: IPv4, ports: [{port: 80}], endpoints: [{addresses: [%s]}]}",

@@ -231,12 +231,13 @@ func (s *Sharing) pod(resource string) *workload.Pod {
 
 // places says which addresses belong to which node.
 type places struct {
-	owners map[netip.Prefix]string   // empty: an address of a node itself
-	bits   []int                     // the lengths of the prefixes, the longest first
-	bound  map[family]bool           // the node has a prefix of this family
-	nodes  map[string]bool           // that have a Node object
-	peers  map[string]*workload.Node // the nodes of other clusters, by name
-	strict bool                      // Config.RequirePrefixes
+	owners  map[netip.Prefix]string   // empty: an address of a node itself
+	further map[netip.Addr]string     // the addresses that only the pods of this node may have; see workload.Node.IsFurther
+	bits    []int                     // the lengths of the prefixes, the longest first
+	bound   map[family]bool           // the node has a prefix of this family
+	nodes   map[string]bool           // that have a Node object
+	peers   map[string]*workload.Node // the nodes of other clusters, by name
+	strict  bool                      // Config.RequirePrefixes
 }
 
 type family struct {
@@ -246,6 +247,9 @@ type family struct {
 
 // allow reports whether a pod of a node may have an address.
 func (p places) allow(node string, a netip.Addr) bool {
+	if owner, ok := p.further[a]; ok && owner != node {
+		return false
+	}
 	for _, bits := range p.bits {
 		if prefix, err := a.Prefix(bits); err == nil {
 			if owner, ok := p.owners[prefix]; ok {
@@ -265,7 +269,7 @@ func (s *Sharing) readNodes() <-chan struct{} {
 	txn := s.cfg.Tables.DB.ReadTxn()
 	nodes := s.cfg.Tables.Nodes.All(txn)
 	_, changed := s.cfg.Tables.NodeNetworks(txn)
-	now := places{owners: map[netip.Prefix]string{}, bound: map[family]bool{}, nodes: map[string]bool{}, strict: s.cfg.RequirePrefixes}
+	now := places{owners: map[netip.Prefix]string{}, further: map[netip.Addr]string{}, bound: map[family]bool{}, nodes: map[string]bool{}, strict: s.cfg.RequirePrefixes}
 	for n := range nodes {
 		now.nodes[n.Name] = true
 		for _, p := range n.PodCIDRs {
@@ -280,7 +284,11 @@ func (s *Sharing) readNodes() <-chan struct{} {
 			}
 		}
 		for _, a := range n.Addresses {
-			now.owners[single(a)] = ""
+			if n.IsFurther(a) {
+				now.further[a] = n.Name
+			} else {
+				now.owners[single(a)] = ""
+			}
 		}
 	}
 	now.addPeers(s.cfg.Tables.PeerNodes(txn))
@@ -295,7 +303,7 @@ func (s *Sharing) readNodes() <-chan struct{} {
 	defer s.mu.Unlock()
 	before := s.places
 	s.places = now
-	if maps.Equal(now.owners, before.owners) && maps.Equal(now.bound, before.bound) && maps.EqualFunc(now.peers, before.peers, samePrefixes) {
+	if maps.Equal(now.owners, before.owners) && maps.Equal(now.further, before.further) && maps.Equal(now.bound, before.bound) && maps.EqualFunc(now.peers, before.peers, samePrefixes) {
 		return changed
 	}
 	wait.Signal(s.publisher.wake)

@@ -4,11 +4,11 @@ package main
 var costlyTests = []string{
 	"TestBothSpellingsUpgradeEachReleaseWithReusedValues",                // install
 	"TestTheAPIServerAcceptsLowLimitsWithTheReusedDefaultsOfEachRelease", // install
+	"TestLongListsSurviveAnUpgradeAndTheWayBack",                         // test/cluster
 	"TestSampledCasesAcrossNodes",                                        // test/cluster
 	"TestTheLabProbesServices",                                           // test/cluster
 	"TestTheShopWithEachStore",                                           // test/cluster
 	"TestTheStoreChangesUnderTraffic",                                    // test/cluster
-	"TestAProgramForTheFirstReleasePrintsTheSame",                        // test/compat
 	"TestJSONFieldsOfTheFirstReleaseStandBesideTheNewOnes",               // test/compat
 	"TestMutations", // test/differential
 	"TestTheMapOfLargeClustersAndAFolderInChromium",         // test/hubble

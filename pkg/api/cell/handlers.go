@@ -144,7 +144,7 @@ func (c Config) newHandlers(m asked, explainer why.Explainer, denials *opendenia
 	}
 	state := func() api.State {
 		s := m.state()
-		s.Notes = c.notes(s.Endpoints)
+		s.Notes = c.notes(s.Endpoints, m.Cluster.BypassObstacle())
 		s.OpenDenials = denials.Count()
 		return s
 	}
@@ -189,7 +189,7 @@ func (m asked) state() api.State {
 }
 
 // notes say how the node enforces. That is the administrator's choice, so they are no warnings.
-func (c Config) notes(rows []*endpoint.Row) (notes []gen.Component) {
+func (c Config) notes(rows []*endpoint.Row, bypassObstacle string) (notes []gen.Component) {
 	if c.Chained {
 		notes = append(notes, impact.Note(rows, c.Mode))
 	}
@@ -199,6 +199,14 @@ func (c Config) notes(rows []*endpoint.Row) (notes []gen.Component) {
 			State:   gen.StateOk,
 			Message: "never, so this node ignores the policies",
 			Next:    "the value default enforces them",
+		})
+	}
+	if bypassObstacle != "" {
+		notes = append(notes, gen.Component{
+			Name:    "host-routing",
+			State:   gen.StateOk,
+			Message: "TCP between the pods of two nodes passes the node's firewall, because " + bypassObstacle,
+			Next:    "it takes a faster way while no rule could drop it; see https://weirnet.github.io/weir/cluster/#host-routing",
 		})
 	}
 	return notes
