@@ -63,6 +63,24 @@ func DecodeStored(text []byte, path string, o Options) (*Object, error) {
 	return FromPolicy(object, o)
 }
 
+// DecodeClosed returns the closed form of a policy or CIDR group that DecodeStored has refused.
+// Both results are nil if it has none.
+func DecodeClosed(text []byte, path string, o Options) (*Object, *k8s.ClosedForm) {
+	form, policy := k8s.FailClosed(text, path)
+	if form == nil {
+		return nil, nil
+	}
+	if form.Group != nil {
+		return &Object{ID: kinds.CIDRGroup + "/" + form.Group.Name, Value: form.Group, File: path}, form
+	}
+
+	object, err := FromPolicy(policy, o)
+	if err != nil {
+		return nil, nil
+	}
+	return object, form
+}
+
 // FromPolicy translates a policy without references.
 func FromPolicy(object k8s.Object, o Options) (*Object, error) {
 	p, err := Translate(object, nil, o)

@@ -122,7 +122,7 @@ func (t *translator) element(p *types.Policy, peers ciliumPeers, ports ciliumPor
 	if section == types.SectionIngressDeny || section == types.SectionEgressDeny {
 		r.Verdict = types.Deny
 	}
-	r.Peers = t.ciliumPeers(peers, path)
+	r.Peers = t.ciliumPeers(peers, r.Verdict, path)
 	if t.gateway != "" && slices.Contains(peers.entities, api.EntityIngress) {
 		r.Ref.Name = ingressRuleName
 	}
@@ -147,7 +147,7 @@ func (t *translator) element(p *types.Policy, peers ciliumPeers, ports ciliumPor
 }
 
 // ciliumPeers translates the peers of an element: nil if it has no peer list.
-func (t *translator) ciliumPeers(p ciliumPeers, path string) []types.Peer {
+func (t *translator) ciliumPeers(p ciliumPeers, verdict types.Verdict, path string) []types.Peer {
 	given, filled := false, ""
 	for _, list := range []struct {
 		name    string
@@ -185,7 +185,7 @@ func (t *translator) ciliumPeers(p ciliumPeers, path string) []types.Peer {
 		}
 	}
 	for i, c := range p.cidrSet {
-		out = append(out, t.cidrRule(&c, fmt.Sprintf("%s.%sCIDRSet[%d]", path, p.word, i))...)
+		out = append(out, t.cidrRule(&c, verdict, fmt.Sprintf("%s.%sCIDRSet[%d]", path, p.word, i))...)
 	}
 	for i, e := range p.entities {
 		out = append(out, t.entity(e, fmt.Sprintf("%s.%sEntities[%d]", path, p.word, i))...)

@@ -7,12 +7,18 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/internal/egress"
+	"github.com/weirnet/weir/pkg/policy/api"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
-// ClosedForm stands in for a refused policy, and allows nothing that the policy would deny.
+// ClosedForm stands in for a refused policy or CIDR group, and allows nothing that the object would deny.
 type ClosedForm struct {
+	Group *workload.CIDRGroup // nil: the object is a policy
+	// LacksHost says that the policy also has a spec for nodes, of which the form has nothing.
+	LacksHost bool
+
 	specs            []closedSpec
 	leftOut, widened []string // paths of rules
 }
@@ -28,13 +34,17 @@ type fields = map[string]any
 // descriptiveFields are those of a spec that change no verdict.
 var descriptiveFields = []string{"description", "labels", "log"}
 
-// FailClosed returns the closed form of a refused policy, given as the JSON of an API server,
-// and an object for Translate. The form is nil for a host policy, and if the subjects, the tier
-// or the priority cannot be read.
+// FailClosed returns the closed form of a refused policy or CIDR group, given as the JSON of an API
+// server. For a policy it also returns an object for Translate. The form is nil for a host policy,
+// and if the subjects, the tier or the priority cannot be read.
 func FailClosed(object []byte, file string) (*ClosedForm, Object) {
 	whole, err := decodeJSON(object, file)
 	if err != nil {
 		return nil, Object{}
+	}
+
+	if whole["kind"] == api.KindCIDRGroup {
+		return closedGroup(whole), Object{}
 	}
 
 	metadata, _ := whole["metadata"].(fields)
@@ -63,17 +73,20 @@ func FailClosed(object []byte, file string) (*ClosedForm, Object) {
 	for i, spec := range specs {
 		ok = ok && c.addSpec(spec, element("specs", i))
 	}
-	if !ok || (c.hasHost && c.form.Empty()) {
+	if !ok || (c.form.LacksHost && c.form.Empty()) {
 		return nil, Object{}
 	}
 	return &c.form, Object{Resource: o.Resource, Value: &c.form}
 }
 
 // Empty reports whether the policy has no rule, and so can have no effect.
-func (f *ClosedForm) Empty() bool { return len(f.specs) == 0 }
+func (f *ClosedForm) Empty() bool { return f.Group == nil && len(f.specs) == 0 }
 
 // String says in a bounded text how the form differs from the policy.
 func (f *ClosedForm) String() string {
+	if f.Group != nil {
+		return fmt.Sprintf("rules that allow the group get %s of it, and rules that deny it deny all outside addresses", spell.Count(len(f.Group.Blocks), "CIDR"))
+	}
 	if f.Empty() {
 		return "the policy has no effect, and stops no pod"
 	}
@@ -110,7 +123,6 @@ type closer struct {
 	file, kind string
 	header     fields // apiVersion, kind and metadata
 	form       ClosedForm
-	hasHost    bool
 }
 
 // decode returns the policy with another spec.
@@ -148,7 +160,7 @@ func (c *closer) addSpec(value any, path string) bool {
 	case len(sections) == 0 && !unknown:
 		return true
 	case spec["nodeSelector"] != nil && spec["endpointSelector"] == nil:
-		c.hasHost = true
+		c.form.LacksHost = true
 		c.form.leftOut = append(c.form.leftOut, path)
 		return true
 	}
@@ -168,9 +180,7 @@ func (c *closer) addSpec(value any, path string) bool {
 		requires := slices.ContainsFunc(sections, func(o section) bool { return o.has(s.peerWord() + "Requires") })
 		for i, rule := range s.rules {
 			restricted := unknown || (requires && rule[s.peerWord()+"Endpoints"] != nil)
-			if r, ok := c.rule(frame, s, i, path, restricted); ok {
-				out.rules = append(out.rules, r)
-			}
+			out.rules = append(out.rules, c.rules(spec, frame, s, closedRule{spec: path, section: s.name, index: i}, restricted)...)
 		}
 	}
 

@@ -41,7 +41,15 @@ func TestTheClosedFormKeepsWhatCanBeEnforced(t *testing.T) {
 		{cnp("egress: [{toPorts: [{ports: [{port: '80'}], listener: {}}, {ports: [{port: '81'}]}]}]"), "----+", "left out"},
 		{cnp("egress: [{toGroups: [{}]}]" + open), "+++++", "in part; left out"},
 		{cnp("egress: [{toGroups: [{}]}]\nenableDefaultDeny: {ingress: true}"), "-----", "ingress, egress"},
-		{cnp("egress: [{toRequires: [{}]}, {" + db + "}, {toEntities: [world]}]"), "--+++", "spec.egress[0], spec.egress[1]"},
+		{cnp("egress: [{toRequires: [{}]}, {" + db + "}, {toEntities: [world]}]"), "--+++", "left out: spec.egress[1]; denying more than written: spec.egress[0]"},
+		{cnp("egress: [{toRequires: [{matchLabels: {app: db}}]}, {toEntities: [all]}]"), "+++++", "denying more"},
+		{cnp("egress: [{toRequires: [{matchLabels: {app: db}}, {matchLabels: {env: none}}]}, {toEntities: [all]}]"), "--+++", "denying more"},
+		{cnp("egress: [{toRequires: [{matchExpressions: [{key: app, operator: DoesNotExist}]}]}, {toEntities: [all]}]"), "--+++", "denying more"},
+		{cnp("egress: [{toRequires: [{matchLabel: {app: db}}]}, {toEntities: [all]}]"), "--+++", "denying more"},
+		{cnp("ingress: [{fromRequires: [{matchLabels: {app: web}}]}, {fromEntities: [all]}]"), "++++-", "denying more"},
+		{cnp("egress: [{" + db + ", " + at80 + ", authentication: {mode: required}}, {toEntities: [all]}]"), "-++++", "denying more than written: spec.egress[0]"},
+		{cnp("egress: [{" + at80 + ", authentication: {mode: required}}]" + open), "-+-++", "denying more"},
+		{cnp("egress: [{" + db + ", toPort: [], authentication: {mode: disabled}, toRequires: []}, {toEntities: [all]}]"), "+++++", "left out: spec.egress[0]"},
 		{cnp("egress: [{" + db + "}]\n" + at80), "----+", "left out"},
 		{cnp("egress: [{" + db + "}]\ndescripton: a\nlog: 1"), "++--+", "default deny: egress"},
 		{cnp("ingres: [{}]"), "++++-", "default deny: ingress"},
@@ -63,6 +71,12 @@ func TestTheClosedFormKeepsWhatCanBeEnforced(t *testing.T) {
 		is := func(i int) bool { return c.verdicts[i] == '+' }
 		ask(t, ps, []flow{{"web", "db", "TCP/80", is(0)}, {"web", "db", "TCP/81", is(1)}, {"web", "out10", "TCP/80", is(2)}, {"web", "out10", "TCP/81", is(3)}, {"db", "web", "TCP/80", is(4)}})
 	}
+}
+
+func TestARequirementAlsoExcludesThePodsOfOtherNamespacesWhichAnotherPolicyAllows(t *testing.T) {
+	_, closed := failClosed(t, cnp("ingress: [{fromRequires: [{}]}]"))
+	other := policies(t, np("ingress: [{}]"))
+	ask(t, append(closed, other...), []flow{{"db", "web", "TCP/80", true}, {"ops", "web", "TCP/80", false}, {"out10", "web", "TCP/80", true}})
 }
 
 func TestHostPoliciesAndUnreadableSubjectsHaveNoClosedForm(t *testing.T) {

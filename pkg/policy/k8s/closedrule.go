@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/api"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/spell"
@@ -43,19 +44,29 @@ func (s section) has(list string) bool {
 
 // closedRule is a rule of a closed form.
 type closedRule struct {
-	object           Object // a valid policy with only this rule
-	spec, section    string // its place in the refused policy
-	index            int
-	widened, anyPeer bool
+	object        Object // a valid policy with only this rule
+	spec, section string // its place in the refused policy
+	index         int
+	widened       bool
+	peers         closedPeers
 }
+
+// closedPeers says for whom the peers of a closedRule stand.
+type closedPeers int
+
+const (
+	asWritten closedPeers = iota
+	anybody
+	allPods
+	otherPods // those that fail one of the selectors
+)
 
 func (r closedRule) path() string { return element(r.spec+"."+r.section, r.index) }
 
-// rule returns the closed form of a rule, or false if it is left out. restricted says that a
-// field outside the rule may limit what it allows.
-func (c *closer) rule(frame fields, s section, index int, spec string, restricted bool) (closedRule, bool) {
-	rule := s.rules[index]
-	out := closedRule{spec: spec, section: s.name, index: index}
+// rules returns the closed form of the rule at a place; none: it is left out. restricted says that
+// a field outside the rule may limit what it allows.
+func (c *closer) rules(spec, frame fields, s section, out closedRule, restricted bool) []closedRule {
+	rule := s.rules[out.index]
 	valid := func(rule fields) bool {
 		o, p := c.try(with(frame, s.name, []any{rule}))
 		out.object = o
@@ -67,24 +78,30 @@ func (c *closer) rule(frame fields, s section, index int, spec string, restricte
 		allows = !strings.HasSuffix(s.name, "Deny")
 	}
 	if rule != nil && (!allows || !restricted) && valid(rule) {
-		return out, true
+		return []closedRule{out}
 	}
 
-	if allows {
-		c.form.leftOut = append(c.form.leftOut, out.path())
-		return out, false
+	if !allows {
+		c.form.widened = append(c.form.widened, out.path())
+		out.widened = true
+		peers := c.widen(rule, s.peerWord(), valid)
+		out.peers = peers
+		return []closedRule{out}
 	}
-	c.form.widened = append(c.form.widened, out.path())
-	out.widened = true
-	anyPeer := c.widen(rule, s.peerWord(), valid)
-	out.anyPeer = anyPeer
-	return out, true
+
+	denies := c.restrictions(spec, frame, s, out)
+	if len(denies) == 0 {
+		c.form.leftOut = append(c.form.leftOut, out.path())
+	} else {
+		c.form.widened = append(c.form.widened, out.path())
+	}
+	return denies
 }
 
-// widen calls valid with ever wider denies until it accepts one, and reports whether the peers
-// of that one are a placeholder for everybody. A Pass becomes a deny too: without it, a later
-// rule could accept what the next tier denies.
-func (c *closer) widen(rule fields, word string, valid func(fields) bool) (anyPeer bool) {
+// widen calls valid with ever wider denies until it accepts one, and returns for whom the peers of
+// that one stand. A Pass becomes a deny too: without it, a later rule could accept what the next
+// tier denies.
+func (c *closer) widen(rule fields, word string, valid func(fields) bool) closedPeers {
 	peers := []string{word}
 	everything := fields{"action": "Deny", word: []any{fields{"namespaces": fields{}}}}
 	if isCilium(c.kind) {
@@ -107,9 +124,12 @@ func (c *closer) widen(rule fields, word string, valid func(fields) bool) (anyPe
 	maps.Copy(allPeers, omit(rule, peers...))
 
 	if len(pick(rule, peers...)) > 0 && (valid(rule) || valid(allPorts)) {
-		return false
+		return asWritten
 	}
-	return valid(allPeers) || valid(everything)
+	if !valid(allPeers) {
+		valid(everything)
+	}
+	return anybody
 }
 
 // withoutConditions removes from a deny of cilium.io the unsupported fields that can only narrow it.
@@ -140,8 +160,14 @@ func (t *translator) closedForm(f *ClosedForm) (out []*types.Policy) {
 				if from.widened {
 					r.Ref.Name = widenedName
 				}
-				if from.anyPeer {
+				switch from.peers {
+				case asWritten:
+				case anybody:
 					r.Peers = nil
+				case allPods:
+					r.Peers = []types.Peer{{Labels: new(labels.NewSelector(inSomeNamespace()))}}
+				case otherPods:
+					r.Peers = podsOutside(r.Peers)
 				}
 				p.Rules = append(p.Rules, r)
 			}

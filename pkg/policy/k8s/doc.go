@@ -28,8 +28,9 @@
 // as missing. Remarks explains such forms. A selector matches hosts outside the
 // cluster, or nodes, only if it names a reserved label (B16).
 //
-// For a refused policy that an API server already holds, FailClosed makes a stand-in. It
+// For a refused policy or CIDR group that an API server already holds, FailClosed makes a stand-in. It
 // isolates the same pods, leaves out each refused allow rule, and widens each refused deny.
+// A refused restriction, such as fromRequires, becomes a deny.
 //
 // Anchors and merge keys are read; a merge that YAML parsers read differently is refused. A
 // label may be repeated with the same value. Only a struct that embeds Partial skips unknown

@@ -16,7 +16,7 @@ import (
 )
 
 // cidrRule translates a member of a CIDRSet: a block, or the blocks of groups.
-func (t *translator) cidrRule(c *api.CIDRRule, path string) []types.Peer {
+func (t *translator) cidrRule(c *api.CIDRRule, verdict types.Verdict, path string) []types.Peer {
 	given := ""
 	for _, field := range []struct {
 		name string
@@ -66,7 +66,11 @@ func (t *translator) cidrRule(c *api.CIDRRule, path string) []types.Peer {
 	}
 	var out []types.Peer
 	for _, g := range groups {
-		for _, p := range g.Blocks {
+		blocks := g.Blocks
+		if g.Refused && verdict == types.Deny {
+			blocks = slices.Concat(blocks, everyAddress)
+		}
+		for _, p := range blocks {
 			if b := without(p, except); b != nil {
 				out = append(out, types.Peer{CIDR: b})
 			}
