@@ -51,6 +51,7 @@ type Config struct {
 	Logger *slog.Logger
 	Policy policy // told of a new number before anybody uses it, and of a removed one after its last user; may be nil
 	Dir    string // of the checkpoint, on a disk that survives a reboot; empty: numbers do not survive a restart
+	Spare  string // path of the checkpoint while Dir cannot be written; it need not survive a reboot
 	Former string // path of the checkpoint of older versions, used if there is none in Dir
 	// Busy lists the numbers found in kernel maps at the start. Such a number is given
 	// only to the label set that the checkpoint or Known has for it.

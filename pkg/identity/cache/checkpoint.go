@@ -32,6 +32,7 @@ type fields map[string]json.RawMessage
 // entry on disk already, or writes the entries of all waiting callers.
 type checkpoint struct {
 	path    string
+	spare   string // stands in for path while that cannot be written; empty: none
 	log     *slog.Logger
 	turn    chan struct{} // whoever takes its value may use the fields below
 	flushed uint64        // generation that is on disk
@@ -134,11 +135,31 @@ func (f *checkpoint) flush(ctx context.Context, generation uint64, whole bool, n
 	if err != nil {
 		return fmt.Errorf("encode %s: %w", f.path, err)
 	}
-	if err := f.write(f.path, data); err != nil {
+	err = f.write(f.path, data)
+	if err == nil {
+		err = f.dropSpare()
+	}
+	switch {
+	case err == nil:
+		f.added = 0
+	case f.spare == "" || f.write(f.spare, data) != nil:
 		return fmt.Errorf("write %s: %w; free space or repair the state directory", f.path, err)
 	}
-	f.added, f.flushed = 0, at
+	f.flushed = at
 	return nil
+}
+
+// dropSpare removes the spare file, which the next agent would prefer.
+func (f *checkpoint) dropSpare() error {
+	if !f.hasSpare() {
+		return nil
+	}
+	return os.Remove(f.spare)
+}
+
+func (f *checkpoint) hasSpare() bool {
+	_, err := os.Lstat(f.spare)
+	return err == nil
 }
 
 // lines returns the text that adds records to the file. The line break comes before each
@@ -261,7 +282,13 @@ func (f fields) take(name string, into any) error {
 // restore reads the checkpoint into empty numbers. If there is none, it reads that of an
 // older version.
 func (n *numbers) restore(former string) {
-	damage := atomicfile.Load(n.file.path, n.read)
+	var damage *atomicfile.Damage
+	if n.file.hasSpare() {
+		damage = atomicfile.Load(n.file.spare, n.read)
+		n.file.added = -1
+	} else {
+		damage = atomicfile.Load(n.file.path, n.read)
+	}
 	if damage == nil && n.file.extra == nil && former != "" {
 		damage = atomicfile.Load(former, func(data []byte) error {
 			if err := n.read(data); err != nil {

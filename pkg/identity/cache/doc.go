@@ -35,6 +35,9 @@
 // (Config.Busy), or was released less than Config.Rest ago. If no number is left, Acquire
 // fails with ErrExhausted.
 //
+// If the disk is full, the whole checkpoint goes to Config.Spare instead, and that file counts
+// while it exists. A reboot may lose it, but then no kernel map has its numbers any more.
+//
 // # After a restart
 //
 // New reads the checkpoint, or that of an older version if there is none, and reserves

@@ -61,6 +61,7 @@ func newNumbers(cfg Config) (*numbers, error) {
 		return nil, fmt.Errorf("directory of the identities' checkpoint: %w", err)
 	}
 	n.file = newCheckpoint(filepath.Join(cfg.Dir, FileName), n.log)
+	n.file.spare = cfg.Spare
 	n.restore(cfg.Former)
 	return n, nil
 }
@@ -234,7 +235,7 @@ func (n *numbers) joinLines(ctx context.Context) error {
 	n.mu.Lock()
 	fresh := len(n.fresh)
 	n.mu.Unlock()
-	if added <= 0 && fresh == 0 {
+	if added <= 0 && fresh == 0 && !n.file.hasSpare() {
 		return nil
 	}
 	return n.syncAll(ctx)
