@@ -22,7 +22,7 @@
 //     revisions in order. An observer must return before it makes a change itself.
 //     Resolve never waits.
 //   - The prefixes of a policy are in the kernel before it, and stay until no endpoint
-//     enforces it any more (HoldPrefixes). Leaders are chosen for the old and the new policies together, so
+//     enforces it any more (Hold). Leaders are chosen for the old and the new policies together, so
 //     each shared identity is right for both.
 //   - An identity may be removed (UpdateIdentities) only after the last subject that has
 //     it.
@@ -32,7 +32,7 @@
 // # After a restart
 //
 // rules.json in the state directory holds the rule numbers, and l7sets.json the L7 sets. Each
-// is written before the kernel gets a new number.
+// is written before the kernel gets a new number, or removed if the disk is full.
 // Everything else comes from the sources again.
 //
 // # Try it

@@ -39,7 +39,8 @@ func TestPrefixesComeBeforeTheirPolicyAndGoAfterIt(t *testing.T) {
 					return nil
 				},
 			})
-			release := r.HoldPrefixes(append(wide, narrow...))
+			release, _ := r.Hold(append(wide, narrow...))
+			require.NoError(t, r.AwaitPrefixes(t.Context(), narrow))
 			_, err = r.ReplaceByResource("p", narrow)
 			require.NoError(t, err)
 			release()
@@ -53,4 +54,34 @@ func TestPrefixesComeBeforeTheirPolicyAndGoAfterIt(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAChangeWaitsForItsOwnPrefixesHoweverLongTheyTake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, err := New(Config{})
+		require.NoError(t, err)
+		present, late := policyForBlocks("present", "192.0.2.0/24"), policyForBlocks("late", "2001:db8::/32")
+		_, err = r.ReplaceByResource("present", present)
+		require.NoError(t, err)
+		r.ObservePrefixChanges(func(map[netip.Prefix]bool, []netip.Prefix) {})
+
+		refusal := errors.New("the kernel has no memory")
+		results := make(chan error)
+		r.Follow(Progress{Placed: func(context.Context) error { return <-results }})
+		await := func(ps []*types.Policy) error {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+			defer cancel()
+			return r.AwaitPrefixes(ctx, ps)
+		}
+
+		r.Hold(append(late, present...))
+		require.ErrorIs(t, await(late), ErrNotPlaced)
+		require.NoError(t, await(present))
+
+		results <- refusal
+		require.ErrorIs(t, await(late), refusal)
+
+		results <- nil
+		require.NoError(t, await(late))
+	})
 }

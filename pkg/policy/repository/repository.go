@@ -68,7 +68,7 @@ type Repository struct {
 	observer  SharingObserver
 	shareFrom int                           // see policy.Names.Leaders
 	leaders   map[netip.Prefix]netip.Prefix // of names
-	isLate    bool                          // the last hold has failed
+	placing   []*placement                  // of the holds whose prefixes are not in the kernel yet
 	updater   updater
 	node      func(affected func(labels.LabelArray) bool)
 	objects   []func(old, now []*types.Policy, revision uint64)
@@ -448,10 +448,10 @@ func (r *Repository) tell(affected func(labels.LabelArray) bool, revision uint64
 
 // tellPrefixes tells the observer of changes among the touched prefixes. If apart is
 // true, it also looks for changes among the pod addresses that need a prefix identity of
-// their own. regrouped says that the leaders may have changed. It reports whether a prefix is new, or has a new use or leader.
-func (r *Repository) tellPrefixes(touched []netip.Prefix, apart, regrouped bool) bool {
+// their own. regrouped says that the leaders may have changed.
+func (r *Repository) tellPrefixes(touched []netip.Prefix, apart, regrouped bool) (told prefixNews) {
 	if r.observer == nil {
-		return false
+		return told
 	}
 	if apart {
 		old := r.apart
@@ -481,5 +481,5 @@ func (r *Repository) tellPrefixes(touched []netip.Prefix, apart, regrouped bool)
 	if len(put)+len(gone) > 0 || first || regrouped {
 		haveMoved = r.observer(put, gone, r.leaders)
 	}
-	return len(put) > 0 || haveMoved
+	return prefixNews{put, haveMoved}
 }

@@ -2,14 +2,17 @@ package repository
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
 	"sync"
+	"syscall"
 
 	"github.com/weirnet/weir/internal/stored"
 	"github.com/weirnet/weir/pkg/atomicfile"
@@ -198,11 +201,21 @@ func (t *ruleTable) flush() error {
 	if err == nil {
 		err = atomicfile.WriteSync(t.path, text, 0o600)
 	}
+	if errors.Is(err, syscall.ENOSPC) && discard(t.path) {
+		return nil
+	}
 	if err != nil {
 		return fmt.Errorf("storing rule numbers: %w; free space on the disk of the state directory; the agent tries again", err)
 	}
 	t.dirty = false
 	return nil
+}
+
+// discard removes a table that cannot be written, and reports whether it is gone. The next agent
+// then takes the numbers in use from the kernel, so a full disk need not hold a policy back.
+func discard(path string) bool {
+	err := os.Remove(path)
+	return err == nil || errors.Is(err, os.ErrNotExist)
 }
 
 // Rule returns the rule that a number stands for, also one that is no longer in force.

@@ -3,10 +3,12 @@ package repository
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
 	"sync"
+	"syscall"
 
 	"github.com/weirnet/weir/internal/stored"
 	"github.com/weirnet/weir/pkg/atomicfile"
@@ -103,6 +105,9 @@ func (t *setTable) flush() error {
 	text, err := json.Marshal(t.setsFile)
 	if err == nil {
 		err = atomicfile.WriteSync(t.path, text, 0o600)
+	}
+	if errors.Is(err, syscall.ENOSPC) && discard(t.path) {
+		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("storing the numbers of L7 sets: %w; free space on the disk of the state directory; the agent tries again", err)

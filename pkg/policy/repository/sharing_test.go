@@ -33,19 +33,20 @@ func TestARuleForALeaderWaitsUntilItsClassHasSplit(t *testing.T) {
 	})
 	require.Equal(t, 2, sharing)
 
-	placed := ErrShared
-	r.Follow(Progress{Placed: func(context.Context) error { return placed }, Enforced: func(context.Context, uint64) error { return nil }})
+	placed := make(chan error)
+	r.Follow(Progress{Placed: func(context.Context) error { return <-placed }})
 	one := policyForBlocks("one", "192.0.2.1/32")
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
 
 	for range 2 { // the second attempt adds nothing new, and must wait all the same
-		_, err = r.Hold(one)
-		require.ErrorIs(t, err, ErrShared)
+		r.Hold(one)
+		require.ErrorIs(t, r.AwaitPrefixes(ended, one), ErrNotPlaced)
 		assert.Zero(t, sharing)
 	}
 
-	placed = nil
-	_, err = r.Hold(one)
-	assert.NoError(t, err)
+	close(placed)
+	assert.NoError(t, r.AwaitPrefixes(t.Context(), one))
 }
 
 func TestSeveralPoliciesChangeInOneRevision(t *testing.T) {
