@@ -1,14 +1,12 @@
 package ingest
 
 import (
-	"cmp"
 	"errors"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/weirnet/weir/internal/objects"
-	"github.com/weirnet/weir/pkg/filesource/lastgood"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
 )
@@ -18,7 +16,7 @@ type Request struct {
 	// Look returns the changes of the folders, without the files that have an object for which
 	// mustWait is true; that may be nil. Without Look the folders stay as they are.
 	Look func(mustWait func(*objects.Object) bool) *Batch
-	// AllOrNothing lets no change pass while another one waits for label keys.
+	// AllOrNothing lets no change of the folders pass while another one waits.
 	AllOrNothing bool
 	// Accept gives up the lost objects of the API server.
 	Accept bool
@@ -32,8 +30,9 @@ type transaction struct {
 	references rows
 }
 
-// Commit puts the pending changes in force. The first one that succeeds starts the pipeline. If
-// changes cannot be stored, the former state stays in force; call it again then.
+// Commit puts the pending changes in force. The first one that succeeds starts the pipeline. Changes
+// that wait for the kernel, and those of the folders that cannot be stored, hold back no others; call
+// it again while NeedsRetry.
 func (p *Pipeline) Commit(r Request) error {
 	changes, versions, done := p.inbox.take()
 	defer done()
@@ -47,20 +46,60 @@ func (p *Pipeline) Commit(r Request) error {
 	p.takeReferences()
 	p.newStatus = p.newStatus || r.Look != nil || len(p.server.pending) > 0 || p.Blocked()
 
+	wasUnstored := p.unstored != nil
+	p.wasLate = p.late != nil
 	p.waiting = nil
-	err := p.attempt(p.prepare(r, nil))
-	if err == nil {
+	p.late = nil
+	p.unstored = nil
+	formerHolds := len(p.holds)
+
+	serverErr, err := p.attemptParts(r)
+	if serverErr == nil && p.Waiting() == nil {
 		p.versions = versions
 	}
-	if p.started && p.waiting != nil && !r.AllOrNothing {
-		err = p.attempt(p.prepare(r, p.waiting.concerns))
+	if p.unstored != nil && !wasUnstored {
+		p.cfg.Logger.Error("Changes of the sources cannot be stored, so they do not come into force", "error", p.unstored)
 	}
 
-	if p.started && err != nil {
-		p.commitReferences()
+	// A request that waits without the lock is no part of this commit, but still needs its prefixes.
+	if p.keys.requests == 0 {
+		for _, cancel := range p.holds[:formerHolds] {
+			cancel()
+		}
+		p.holds = slices.Delete(p.holds, 0, formerHolds)
 	}
 	p.renewBlockers()
 	return err
+}
+
+// attemptParts tries all changes, and then those that the reason of a failure does not concern.
+// serverErr is the result for the API server alone.
+func (p *Pipeline) attemptParts(r Request) (serverErr, err error) {
+	err = p.attempt(p.prepare(r))
+	if p.started && !r.AllOrNothing {
+		if p.waiting != nil {
+			err = p.attempt(p.prepare(r))
+		}
+		if p.late != nil {
+			err = p.attempt(p.prepare(r))
+		}
+	}
+
+	isFirst := !p.started
+	canStart := p.unstored != nil && p.cfg.Kinds != nil && p.allKnown()
+	if err == nil || (isFirst && !canStart) {
+		return err, err
+	}
+
+	wasLate := p.late != nil
+	serverErr = p.attempt(p.prepare(Request{}))
+	if p.late != nil && !wasLate {
+		serverErr = p.attempt(p.prepare(Request{}))
+	}
+	if isFirst {
+		return serverErr, serverErr
+	}
+	return serverErr, err
 }
 
 // Follow is Commit after a signal of Changed. It uses the request only while changes are blocked,
@@ -72,21 +111,37 @@ func (p *Pipeline) Follow(r Request) error {
 	case p.inbox.hasChanges():
 		return p.Commit(r)
 	}
+
 	p.takeReferences()
-	p.commitReferences()
+	if ready := p.readyReferences(); len(ready) > 0 {
+		_ = p.attempt(transaction{references: ready, unknown: p.server.unknown}) // they stay pending
+	}
 	return nil
 }
 
-// Blocked reports whether changes wait for label keys or for the disk.
-func (p *Pipeline) Blocked() bool { return p.waiting != nil || p.unstored != nil }
+// Blocked reports whether changes wait for the kernel or for the disk.
+func (p *Pipeline) Blocked() bool { return p.Waiting() != nil || p.unstored != nil }
 
 // NeedsRetry reports whether a later Commit may do more, even without a signal of Changed.
 func (p *Pipeline) NeedsRetry() bool {
-	return p.Blocked() || len(p.unpublished) > 0 || !p.server.unknown.IsZero()
+	return p.Blocked() || len(p.unpublished) > 0 || len(p.holds) > 0 || !p.server.unknown.IsZero() || p.cfg.Store.Outdated()
 }
 
-// Waiting returns the reason why changes wait for the identities of pods, or nil.
-func (p *Pipeline) Waiting() *KeysError { return p.waiting }
+// Waiting returns the reason why changes wait for the identities of pods or for the ipcache, or nil.
+func (p *Pipeline) Waiting() error {
+	switch {
+	case p.waiting != nil:
+		return p.waiting
+	case p.late != nil:
+		return p.late
+	}
+	return nil
+}
+
+// mustWait reports whether the change of an object is among those that wait.
+func (p *Pipeline) mustWait(o *objects.Object) bool {
+	return (p.waiting != nil && p.waiting.concerns(o)) || (p.late != nil && p.late.concerns(o))
+}
 
 // CanStartAsStored reports whether the first Commit was blocked, and the agent can go on without it.
 func (p *Pipeline) CanStartAsStored() bool { return !p.started && p.Blocked() && p.allKnown() }
@@ -120,17 +175,18 @@ func (p *Pipeline) reconsiderLost() {
 	}
 }
 
-// prepare gathers the pending changes, except those for which mustWait is true; it may be nil.
-func (p *Pipeline) prepare(r Request, mustWait func(*objects.Object) bool) (t transaction) {
-	if r.Look != nil {
-		t.folders = r.Look(mustWait)
-	}
-	if mustWait == nil {
-		mustWait = func(*objects.Object) bool { return false }
+// prepare gathers the pending changes, except those that must wait.
+func (p *Pipeline) prepare(r Request) (t transaction) {
+	switch {
+	case r.Look == nil:
+	case p.Waiting() == nil:
+		t.folders = r.Look(nil)
+	default:
+		t.folders = r.Look(p.mustWait)
 	}
 
-	t.references = p.readyReferences(mustWait)
-	t.server = p.server.judge(mustWait, r.Accept, p.cfg.Now())
+	t.references = p.readyReferences()
+	t.server = p.server.judge(p.mustWait, r.Accept, p.cfg.Now())
 	t.unknown = p.server.unknown
 	if !t.unknown.IsZero() && (r.Accept || p.serverIsWhole(t.server)) {
 		t.unknown = time.Time{}
@@ -138,37 +194,21 @@ func (p *Pipeline) prepare(r Request, mustWait func(*objects.Object) bool) (t tr
 	return t
 }
 
-func (p *Pipeline) readyReferences(mustWait func(*objects.Object) bool) rows {
+func (p *Pipeline) readyReferences() rows {
 	ready := maps.Clone(p.references)
-	maps.DeleteFunc(ready, func(id string, row any) bool { return mustWait(&objects.Object{ID: id, Value: row}) })
+	maps.DeleteFunc(ready, func(id string, row any) bool { return p.mustWait(&objects.Object{ID: id, Value: row}) })
 	return ready
 }
 
-// serverIsWhole reports whether all objects of the API server can be seen after a change.
+// serverIsWhole reports whether, after a change, no object of the API server needs a stored version.
 func (p *Pipeline) serverIsWhole(next map[string]*storedObject) bool {
 	for _, s := range p.server.troubledAfter(next) {
-		if s.state != source.StateHeld && s.state != source.StateGone {
+		isClosed := s.state == source.StateNever && s.refused.closed != nil && !s.refused.closed.LacksHost
+		if !isClosed && s.state != source.StateGone {
 			return false
 		}
 	}
 	return !slices.ContainsFunc(p.cfg.Kinds(), func(k source.Kind) bool { return k.Problem != "" })
-}
-
-// commitReferences lets the policies in force follow their references while other changes are blocked.
-func (p *Pipeline) commitReferences() {
-	waiting, unstored := p.waiting, p.unstored
-	release := p.release
-	mustWait := func(o *objects.Object) bool { return waiting != nil && waiting.concerns(o) }
-	if ready := p.readyReferences(mustWait); len(ready) > 0 {
-		p.release = nil
-		_ = p.attempt(transaction{references: ready, unknown: p.server.unknown}) // they stay pending
-		if p.release != nil {
-			p.release()
-		}
-
-		p.waiting, p.unstored = waiting, unstored
-		p.release = release
-	}
 }
 
 // attempt does what must come before a change is in force: the identities get the keys that its
@@ -208,25 +248,16 @@ func (p *Pipeline) attempt(t transaction) error {
 		return err
 	}
 
-	release, err := p.holdPrefixes(changed)
-	if p.release != nil {
-		p.release()
-	}
+	release, cancel := p.holdPrefixes(changed)
+	err := p.awaitPrefixes(delta)
 	if err == nil {
 		err = p.store(t, keys, shared, sharedBefore)
 	}
-	if err != nil && p.unstored == nil {
-		p.cfg.Logger.Error("Changes of the sources cannot be stored, so they do not come into force", "error", err)
-	}
-
-	wasBlocked := p.unstored != nil && t.folders == nil && len(t.server) == 0
-	p.unstored = err
-	p.release = release
 	if err != nil {
+		p.holds = append(p.holds, cancel)
 		undo()
 		return err
 	}
-	p.release = nil
 	defer release()
 
 	p.server.accept(t.server)
@@ -249,72 +280,10 @@ func (p *Pipeline) attempt(t transaction) error {
 
 	p.queue(delta)
 	err = p.publish(workloads, lost)
-	if err == nil && len(lost) == 0 && p.waiting == nil && !wasBlocked {
+	if err == nil && len(lost) == 0 && !p.Blocked() {
 		p.keys.release(p.policies.namedKeys())
 	}
 	return err
-}
-
-func (p *Pipeline) holdPrefixes(changed []*policytypes.Policy) (release func(), err error) {
-	if repository, mayShare := p.cfg.Repository.(sharingRepository); mayShare {
-		release, err = repository.Hold(changed)
-		if err != nil {
-			err = &PrefixError{err}
-		}
-		return release, err
-	}
-	return p.cfg.Repository.HoldPrefixes(changed), nil
-}
-
-// PrefixError says that a change is not stored yet, because it waits for the ipcache.
-type PrefixError struct{ error }
-
-// store writes a change to the disk. If only objects of the API server change, the rest of the index is not written.
-func (p *Pipeline) store(t transaction, keys []string, sharedWorkloads, sharedBefore map[string]string) error {
-	store := p.cfg.Store
-	entries, err := p.server.store(t.server, store)
-	if err != nil {
-		return err
-	}
-
-	gateways := takeGateways(entries)
-	index := *store.Index()
-	shared := p.policies.shared(nil)
-	if t.folders == nil && len(gateways) == 0 && t.unknown.Equal(p.server.unknown) && slices.Equal(keys, index.Keys) && maps.Equal(shared, sharedBefore) {
-		return store.Amend(source.Kubernetes, entries)
-	}
-
-	if sharedWorkloads == nil {
-		_, sharedWorkloads = p.workloads.preview(nil)
-	}
-	maps.Copy(shared, sharedWorkloads)
-
-	known := index.Sources[source.Kubernetes]
-	index.Boot = p.cfg.Boot
-	index.Keys = keys
-	index.Shared = shared
-	index.Sources = map[string]*lastgood.Source{}
-	index.API = map[string]*lastgood.File{}
-	if err := cmp.Or(t.folders, &p.folders).Store(&index); err != nil {
-		return err
-	}
-
-	if p.cfg.Kinds != nil {
-		if known == nil || !known.Unknown.Equal(t.unknown) || len(entries) > 0 {
-			known = known.With(entries)
-			known.Unknown = t.unknown
-		}
-		index.Sources[source.Kubernetes] = known
-
-		if kept := (&lastgood.Source{Files: p.storedGateways()}).With(gateways); len(kept.Files) > 0 {
-			index.Sources[gatewaySource] = kept
-		}
-	}
-
-	if store.Is(&index) {
-		return nil
-	}
-	return store.Commit(&index)
 }
 
 // queue adds changed policies to those that the repository lacks.

@@ -60,7 +60,7 @@ type keyState struct {
 	ids      Identities // nil: there are none
 	current  []string   // that all identities have
 	wanted   []string   // that they have or are getting
-	requests int        // that wait for keys without the owner's lock
+	requests int        // that wait without the owner's lock
 }
 
 func union(a, b []string) []string {
@@ -162,20 +162,35 @@ func (p *Pipeline) allKnown() bool {
 	return !slices.ContainsFunc(p.cfg.Folders, unrecorded)
 }
 
-// RetryForKeys repeats a change while it fails because keys are on their way, for at most keysWait.
-// It releases the owner's lock between the attempts.
-func (p *Pipeline) RetryForKeys(lock sync.Locker, change func() error) error {
+// RetryWhileWaiting repeats a change while it fails because keys or prefixes are on their way, for at
+// most keysWait. It releases the owner's lock between the attempts.
+func (p *Pipeline) RetryWhileWaiting(lock sync.Locker, change func() error) error {
 	for end := time.Now().Add(keysWait); ; {
 		err := change()
-		missing, ok := errors.AsType[*KeysError](err)
-		if !ok || missing.wait == nil || time.Now().After(end) {
+		wait := waitOf(err)
+		if wait == nil {
+			return err
+		}
+		if time.Now().After(end) {
+			p.cfg.Retry() // so that the status forgets the change
 			return err
 		}
 
 		p.keys.requests++
 		lock.Unlock()
-		_ = within(time.Second, missing.wait) // the next attempt has the result
+		_ = within(time.Second, wait) // the next attempt has the result
 		lock.Lock()
 		p.keys.requests--
 	}
+}
+
+// waitOf returns a function that waits until the cause of an error is gone, or nil.
+func waitOf(err error) func(context.Context) error {
+	if missing, ok := errors.AsType[*KeysError](err); ok {
+		return missing.wait
+	}
+	if late, ok := errors.AsType[*PrefixError](err); ok {
+		return late.wait
+	}
+	return nil
 }

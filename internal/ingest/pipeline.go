@@ -36,9 +36,10 @@ type batchRepository interface {
 	ReplaceAll(changes map[string][]*policytypes.Policy) (revision uint64, err error)
 }
 
-// sharingRepository is a Repository whose prefixes may share identities. A change must then wait for them.
-type sharingRepository interface {
-	Hold(ps []*policytypes.Policy) (release func(), err error)
+// placingRepository is a Repository whose prefixes take time to reach the kernel.
+type placingRepository interface {
+	Hold(ps []*policytypes.Policy) (release, cancel func())
+	AwaitPrefixes(ctx context.Context, ps []*policytypes.Policy) error
 }
 
 // Config of a Pipeline. Only Identities and Kinds may be nil.
@@ -63,6 +64,7 @@ type Config struct {
 	// BuildAgain builds the selected pods, after their policy has become readable.
 	BuildAgain func(func(labels.LabelArray) bool)
 	Trail      func(Change) // may be called from any goroutine
+	Retry      func()       // asks for another Commit; may be called from any goroutine
 }
 
 // Batch is the state of the folders and of the policies of the REST API, as a change.
@@ -98,10 +100,12 @@ type Pipeline struct {
 	started     bool
 	unpublished map[string]versions // not in the repository yet
 	versions    map[string]string
-	waiting     *KeysError // why changes wait for the identities of pods
-	unstored    error      // why changes cannot be stored
-	release     func()     // ends the hold on the prefixes of those changes, which stay for the next attempt; may be nil
-	newStatus   bool       // see StatusChanged
+	waiting     *KeysError   // why changes wait for the identities of pods
+	late        *PrefixError // why changes wait for the ipcache
+	wasLate     bool         // they did so at the last Commit too
+	unstored    error        // why changes of the folders or of the REST API cannot be stored
+	holds       []func()     // cancel the holds on the prefixes of all these changes, which stay for the next attempt
+	newStatus   bool         // see StatusChanged
 }
 
 // Open reads what the last agent had in force; stored has that of the folders. Nothing is put in
@@ -129,6 +133,10 @@ func Open(cfg Config, stored *Batch) *Pipeline {
 	if cfg.Kinds != nil {
 		known := cmp.Or(index.Sources[source.Kubernetes], &lastgood.Source{Unknown: cfg.Unknown})
 		p.server.unknown = known.Unknown
+		if cfg.Store.Outdated() && known.Unknown.IsZero() {
+			// The kernel has newer policies than the disk, so the stored ones could open what these have closed.
+			p.server.unknown = p.opened.UTC().Round(0)
+		}
 		for path, f := range known.With(p.storedGateways()).Files {
 			if len(f.Versions) == 0 {
 				continue
@@ -182,7 +190,7 @@ func (p *Pipeline) AwaitPolicies(ctx context.Context) error {
 	case <-done:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("a change of policies is still being stored: %w", ctx.Err())
+		return fmt.Errorf("a change of policies is still being applied: %w", ctx.Err())
 	}
 }
 
@@ -213,8 +221,13 @@ func (p *Pipeline) Services() (map[string]*workload.Service, map[string]*workloa
 
 // StoredText returns the text in force of an object of the API server, or nil.
 func (p *Pipeline) StoredText(path string) (text []byte) {
-	if s := p.server.all[path]; s != nil && s.inForce != nil {
-		text, _ = p.cfg.Store.Text(s.inForce.Version)
+	s := p.server.all[path]
+	if s == nil || s.inForce == nil {
+		return nil
 	}
+	if s.inForce.text != "" {
+		return []byte(s.inForce.text)
+	}
+	text, _ = p.cfg.Store.Text(s.inForce.Version)
 	return text
 }

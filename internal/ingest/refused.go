@@ -2,6 +2,7 @@ package ingest
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -10,58 +11,59 @@ import (
 	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/k8s"
+	policytypes "github.com/weirnet/weir/pkg/policy/types"
 )
 
-// blocker is a policy or CIDR group of the API server that may restrict pods, but is not in force.
+// blocker is a policy of the API server that may restrict pods, but is not in force.
 type blocker struct {
 	object   string
 	subjects []labels.Selector
-	unstored bool // otherwise it has a mistake; see storedObject.stopsPods
+	except   []labels.Selector // the pods that a former version restricts meanwhile
+	reason   string
 }
 
-// Blocker returns the kind and name of an object of the API server that keeps pods with these
-// labels from starting: one that cannot be stored, or else one with a mistake. It never waits.
-func (p *Pipeline) Blocker(ls labels.LabelArray, unstored bool) (object string, found bool) {
+// Blocker returns why a policy of the API server keeps pods with these labels from starting, or
+// nil. It never waits.
+func (p *Pipeline) Blocker(ls labels.LabelArray) error {
+	selects := func(s labels.Selector) bool { return s.Matches(ls) }
 	if list := p.blockers.Load(); list != nil {
 		for _, b := range *list {
-			if b.unstored == unstored && slices.ContainsFunc(b.subjects, func(s labels.Selector) bool { return s.Matches(ls) }) {
-				return b.object, true
+			if slices.ContainsFunc(b.subjects, selects) && !slices.ContainsFunc(b.except, selects) {
+				return fmt.Errorf("%s may restrict the pod, but %s", b.object, b.reason)
 			}
 		}
 	}
-	return "", false
+	return nil
 }
 
 func (p *Pipeline) renewBlockers() {
 	var list []blocker
-	add := func(path string, subjects []labels.Selector, unstored bool) {
-		kind, key := ObjectAt(path)
-		if kind == kinds.CIDRGroup {
-			subjects = p.policies.subjectsUsing(func(u k8s.Use) bool { return u.Kind == kind && (u.Name == key || u.Name == "") })
-		}
-		list = append(list, blocker{kind + " " + key, subjects, unstored})
-	}
-
 	for path, s := range p.server.troubled {
-		if s.stopsPods() {
-			add(path, s.subjects, false)
+		if kind, key := ObjectAt(path); s.stopsPods() {
+			list = append(list, blocker{object: kind + " " + key, subjects: s.subjects, reason: "has a mistake"})
 		}
 	}
 
-	for path, change := range p.server.pending {
-		if p.unstored == nil || change.parsed == nil {
-			continue
+	// Only a kubelet repeats a refused ADD.
+	if p.late != nil && p.cfg.Kinds != nil {
+		for id, v := range p.late.changes {
+			list = append(list, blocker{
+				object:   objectName(id),
+				subjects: subjectsOf(v.now),
+				except:   subjectsOf(v.old),
+				reason:   "waits until the kernel has new CIDRs",
+			})
 		}
-		if was := p.server.all[path]; was != nil && was.inForce != nil && was.inForce.Sum == change.parsed.Sum {
-			continue // this text is stored already
-		}
-		if change.subjects == nil {
-			change.subjects = intendedSubjects(path, *change.text, p.cfg.Options)
-		}
-		add(path, change.subjects, true)
 	}
 
 	p.blockers.Store(&list)
+}
+
+func subjectsOf(policies []*policytypes.Policy) (out []labels.Selector) {
+	for _, p := range policies {
+		out = append(out, p.Subject)
+	}
+	return out
 }
 
 // intendedSubjects selects at least the pods for which a wrong policy was written, and none outside its namespace.

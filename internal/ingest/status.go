@@ -16,8 +16,8 @@ import (
 	"github.com/weirnet/weir/pkg/workload"
 )
 
-// WaitsForKeys is the text of a file or object in that state.
-const WaitsForKeys = "waits until the identities of pods have a label that it selects by"
+// WaitsForKernel is the text of a file or object that is held back.
+const WaitsForKernel = "waits until the identities of pods have a label that it selects by, or the kernel has new CIDRs"
 
 // FirstOf lists a few of many.
 func FirstOf(list []string) string { return spell.FirstFew(list, 5) }
@@ -63,7 +63,7 @@ func (p *Pipeline) ServerProblems() (out []source.Problem) {
 	return out
 }
 
-// Unstored returns the reason why changes cannot be stored, or nil.
+// Unstored returns the reason why changes of the folders or of the REST API cannot be stored, or nil.
 func (p *Pipeline) Unstored() error { return p.unstored }
 
 // KeyWarnings tells of a change that waits for label keys.
@@ -75,6 +75,18 @@ func (p *Pipeline) KeyWarnings() []health.Warning {
 		Breaks: health.BreaksEnforcement,
 		Text:   "a change of the sources is not in force: " + p.waiting.Error(),
 		Next:   "remove the cause, or the selector; weir policy lint finds it (WL404)",
+	}}
+}
+
+// PrefixWarnings tells of a change that waits for its prefixes.
+func (p *Pipeline) PrefixWarnings() []health.Warning {
+	if p.late == nil {
+		return nil
+	}
+	return []health.Warning{{
+		Breaks: health.BreaksEnforcement,
+		Text:   p.late.Error() + "; the former versions stay in force until then",
+		Next:   "wait; if this stays, see the warnings about the ipcache and about endpoints",
 	}}
 }
 
@@ -112,7 +124,7 @@ func (p *Pipeline) ServerWarnings() (out []health.Warning) {
 		}
 		switch {
 		case s.inForce != nil && s.inForce.closed != nil:
-			result := "this node has no good version, so " + s.inForce.closed.String() + stops
+			result := s.inForce.closed.String() + stops
 			add(path, cmp.Or(wrong, s.inForce).problems, result, health.BreaksEnforcement)
 		case wrong == nil:
 		case s.inForce == nil && wrong.closed != nil:
@@ -186,7 +198,7 @@ func (s *storedObject) status(path string) source.File {
 	case s.state == source.StateGone && !s.isLost():
 		out.Kept = []string{s.inForce.object.ID}
 	case s.waits:
-		out.Text = WaitsForKeys
+		out.Text = WaitsForKernel
 	case s.isLost():
 		out.Text = s.inForce.err.Error()
 	}

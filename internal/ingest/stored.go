@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"time"
@@ -14,7 +15,7 @@ import (
 	"github.com/weirnet/weir/pkg/workload"
 )
 
-// replacedWithin is how close a deletion must be to a policy that waits for label keys, to count
+// replacedWithin is how close a deletion must be to a policy that waits, to count
 // as the same change. The deletion then waits too.
 const replacedWithin = time.Second
 
@@ -22,23 +23,20 @@ const replacedWithin = time.Second
 type version struct {
 	lastgood.Version
 	object *objects.Object // nil: the text is refused, or cannot be read from the disk
-	// closed stands in for a refused policy without a good version. It is stored like a good
-	// version, as the text of the policy, but never counts as one.
+	text   string          // empty if it was read from the disk
+	// closed stands in for a refused object. It is stored like a good version, as the text of the
+	// object, but never counts as one.
 	closed   *k8s.ClosedForm
 	problems []source.Problem // for which the text is refused
 	err      error            // why it cannot be read from the disk
 }
 
 func parseVersion(text, path string, o objects.Options) *version {
-	v := &version{Version: lastgood.Version{Sum: lastgood.Sum([]byte(text))}}
+	v := &version{Version: lastgood.Version{Sum: lastgood.Sum([]byte(text))}, text: text}
 	var err error
 	if v.object, err = objects.DecodeStored([]byte(text), path, o); err != nil {
 		v.problems = objects.ProblemsOf(err, path)
-		if form, object := k8s.FailClosed([]byte(text), path); form != nil {
-			if v.object, err = objects.FromPolicy(object, o); err == nil {
-				v.closed = form
-			}
-		}
+		v.object, v.closed = objects.DecodeClosed([]byte(text), path, o)
 	}
 
 	if v.object != nil {
@@ -81,7 +79,7 @@ type storedObject struct {
 	refused *version // the server's present text, if it has a mistake
 	state   source.State
 	since   time.Time // of the state, unless it is good
-	waits   bool      // for label keys: the present text, or the policy that replaces it
+	waits   bool      // for label keys or prefixes: the present text, or its deletion
 
 	subjects []labels.Selector // that the text may select, if it stops pods
 }
@@ -118,11 +116,9 @@ func (s *storedObject) in(state source.State, was *storedObject, now time.Time) 
 type pendingText struct {
 	text   *string // nil: the object was deleted
 	parsed *version
-
-	subjects []labels.Selector // that it may select; set once it could not be stored
 }
 
-// storedObjects keeps the last good versions of the policies and CIDR groups of the API server.
+// storedObjects keeps the versions in force of the policies and CIDR groups of the API server.
 // All maps are by path.
 type storedObjects struct {
 	options  objects.Options
@@ -143,6 +139,7 @@ func (so *storedObjects) restore(path string, known lastgood.Version, store *las
 		}
 	}
 	v.Version = known
+	v.text = ""
 	return (&storedObject{inForce: v}).in(source.StateHeld, &storedObject{}, now), v.err
 }
 
@@ -178,6 +175,9 @@ func (so *storedObjects) judge(mustWait func(*objects.Object) bool, accept bool,
 		was := former(path)
 		gone := (&storedObject{inForce: was.inForce, waits: true}).in(source.StateGone, was, now)
 		next[path] = nil
+		if was.inForce != nil && !was.isLost() && mustWait(was.inForce.object) {
+			next[path] = gone
+		}
 		for _, since := range waiting {
 			if was.inForce != nil && gone.since.Sub(since).Abs() < replacedWithin {
 				next[path] = gone
@@ -209,21 +209,25 @@ func (so *storedObjects) judgeText(
 		state = source.StateNever
 	}
 
+	// A node that lost the allow rules of its host policy could be cut off from the API server,
+	// and would never get the correction.
+	keepsHostRules := v.closed != nil && v.closed.LacksHost && was.hasGoodVersion() && !same
+
 	switch {
-	case v.object == nil, v.closed != nil && was.hasGoodVersion() && !same:
+	case v.object == nil, keepsHostRules:
 		if next.stopsPods() {
 			next.subjects = intendedSubjects(path, *p.text, so.options)
 		}
 		if next.inForce != nil {
 			state = source.StateBroken
 		}
-	case v.closed != nil && v.closed.Empty():
-		next.inForce = nil
 	case same && !was.isLost():
 	case mustWait(v.object):
 		next.refused = nil
 		next.waits = true
 		state = source.StateWaiting
+	case v.closed != nil && v.closed.Empty():
+		next.inForce = nil
 	default:
 		v.Good = now.UTC().Round(0)
 		next.inForce = v
@@ -249,9 +253,9 @@ func (so *storedObjects) files(next map[string]*storedObject) (out []File) {
 	return out
 }
 
-// store writes the new texts, and returns the changed entries of the index; nil deletes one.
+// store writes the new texts, and returns the changed entries of the index; nil deletes one. If the
+// index is outdated, it returns all entries.
 func (so *storedObjects) store(next map[string]*storedObject, store *lastgood.Store) (map[string]*lastgood.File, error) {
-	entries := map[string]*lastgood.File{}
 	inForce := func(s *storedObject) *version {
 		if s == nil {
 			return nil
@@ -259,21 +263,40 @@ func (so *storedObjects) store(next map[string]*storedObject, store *lastgood.St
 		return s.inForce
 	}
 
-	for path, s := range next {
-		v := inForce(s)
-		if v == inForce(so.all[path]) {
-			continue
+	changed := map[string]*version{}
+	if store.Outdated() {
+		for _, name := range []string{source.Kubernetes, gatewaySource} {
+			for path := range cmp.Or(store.Index().Sources[name], &lastgood.Source{}).Files {
+				changed[path] = nil
+			}
 		}
+		for path, s := range so.all {
+			changed[path] = s.inForce
+		}
+	}
+	for path, s := range next {
+		if v := inForce(s); v != inForce(so.all[path]) {
+			changed[path] = v
+			if v != nil {
+				v.Name = "" // the text of an earlier attempt may have been swept
+			}
+		}
+	}
+
+	entries := map[string]*lastgood.File{}
+	for path, v := range changed {
 		entries[path] = nil
 		if v == nil {
 			continue
 		}
 
-		kept, err := store.Put(path, []byte(*so.pending[path].text))
-		if err != nil {
-			return nil, err
+		if v.Name == "" {
+			kept, err := store.Put(path, []byte(v.text))
+			if err != nil {
+				return nil, err
+			}
+			v.Name = kept.Name
 		}
-		v.Name = kept.Name
 		entries[path] = &lastgood.File{Versions: []lastgood.Version{v.Version}}
 	}
 	return entries, nil

@@ -1,14 +1,19 @@
 package filesource
 
 import (
+	"fmt"
+	"net/netip"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/pkg/policy/k8s"
+	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
 )
 
-func TestAClosedFormIsStoredButIsNoGoodVersion(t *testing.T) {
+func TestTheClosedFormIsInForceWhateverCameBefore(t *testing.T) {
 	rules := func(list string) map[string]string { return policyJSON(`{"podSelector":{},"ingress":[` + list + `]}`) }
 	const wrong = `{"form":[]}`
 	m, dir := &fakeMirror{}, t.TempDir()
@@ -23,7 +28,7 @@ func TestAClosedFormIsStoredButIsNoGoodVersion(t *testing.T) {
 		{rules(wrong), 0, "enforced in part", ""},
 		{policyJSON(`{"podSelector":1}`), 0, "new pods that it may select are refused", "x/a x/b"},
 		{rules("{},{}"), 2, "", ""},
-		{rules(wrong), 2, "the last good version", ""},
+		{rules(wrong), 0, "enforced in part", ""},
 	} {
 		m.policies = step.policies
 		for range 2 {
@@ -39,4 +44,70 @@ func TestAClosedFormIsStoredButIsNoGoodVersion(t *testing.T) {
 			s, repo, _ = startMirrored(t, m, dir)
 		}
 	}
+}
+
+const usesGroup = `{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: c, namespace: x},
+ spec: {endpointSelector: {}, egress: [{toCIDRSet: [{cidrGroupRef: g}]}], egressDeny: [{toCIDRSet: [{cidrGroupRef: g}]}]}}`
+
+func groupWith(spec string) string {
+	return "{apiVersion: cilium.io/v2, kind: CiliumCIDRGroup, metadata: {name: g}, spec: " + spec + "}"
+}
+
+// cidrsOf prints the CIDRs of each rule.
+func cidrsOf(policies []*policytypes.Policy) (out []string) {
+	for _, r := range policies[0].Rules {
+		var prefixes []netip.Prefix
+		for _, peer := range r.Peers {
+			prefixes = append(prefixes, peer.CIDR.Prefix)
+		}
+		out = append(out, fmt.Sprint(r.Verdict, prefixes))
+	}
+	return out
+}
+
+func TestARefusedGroupAllowsItsValidCIDRsAndDeniesAll(t *testing.T) {
+	s, repo, _, _ := newSource(t)
+	m := &keyedMirror{texts: map[string]string{}}
+	startKeyed(t, s, m)
+	m.set(t, usesGroup, true)
+
+	for _, step := range []struct{ spec, allows, denies string }{
+		{"{externalCIDRs: [192.0.2.0/24]}", "[192.0.2.0/24]", "[192.0.2.0/24]"},
+		{"{externalCIDRs: ['2001:db8::/32', 192.0.2.0/33]}", "[2001:db8::/32]", "[2001:db8::/32 0.0.0.0/0 ::/0]"},
+		{"{externalCIDRs: [192.0.2.0/24], except: [192.0.2.1]}", "[]", "[0.0.0.0/0 ::/0]"},
+	} {
+		m.set(t, groupWith(step.spec), true)
+		s.followEvents()
+		require.Equal(t, []string{"allow " + step.allows, "deny " + step.denies}, cidrsOf(repo.policies["CiliumNetworkPolicy/x/c"]))
+		require.Empty(t, refusedPods(s))
+	}
+	told(t, "the group is refused", s, codeHeld, "deny all outside addresses")
+}
+
+func TestAPolicyWithASpecForNodesKeepsItsLastGoodVersion(t *testing.T) {
+	const policy = `{apiVersion: cilium.io/v2, kind: CiliumClusterwideNetworkPolicy, metadata: {name: c},
+ specs: [{nodeSelector: {}, ingress: [{fromEntities: [cluster]}]}, {endpointSelector: {}, ingress: [{%s: [cluster]}]}]}`
+	s, repo, _, _ := newSource(t)
+	m := &keyedMirror{texts: map[string]string{}}
+	startKeyed(t, s, m)
+
+	for _, field := range []string{"fromEntities", "fromEntity"} {
+		m.set(t, fmt.Sprintf(policy, field), true)
+		s.followEvents()
+		require.Len(t, repo.policies["CiliumClusterwideNetworkPolicy//c"], 2)
+	}
+	told(t, "the policy is refused", s, codeHeld, "the last good version")
+}
+
+func TestTheCommandsJudgeAClusterByTheClosedFormsOfItsObjects(t *testing.T) {
+	text := strings.Replace(usesGroup, "egress: [", "egress: [{toCIDRs: []}, ", 1) + "\n---\n" + groupWith("{externalCIDRs: [192.0.2.0/24, '?']}")
+	documents, err := k8s.Split([]byte(text), "cluster")
+	require.NoError(t, err)
+	live := func(string) (*Rendered, error) { return &Rendered{Live: true, Documents: documents}, nil }
+
+	snap, _, err := Load([]string{"cluster"}, Options{Offline: true, Render: live})
+	require.NoError(t, err)
+	require.Equal(t, []string{"allow [192.0.2.0/24]", "deny [192.0.2.0/24 0.0.0.0/0 ::/0]"}, cidrsOf(snap.Policies["CiliumNetworkPolicy/x/c"]))
+	require.Len(t, snap.Refused, 2)
+	require.Contains(t, snap.Refused[0].Text, "until then, the policy is enforced in part; default deny: egress; left out: spec.egress[0]")
 }

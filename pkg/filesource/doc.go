@@ -25,7 +25,7 @@
 //   - A file that cannot be read changes nothing. A file is one unit: if a part of it is
 //     wrong, the whole file stays at its last good version, also after a restart. Other
 //     files are not affected. A file that held objects and now holds none is wrong.
-//   - Changes are written to disk before they come into force. Changes that
+//   - Changes of files are written to disk before they come into force. Those that
 //     cannot be written do not come into force.
 //   - If a policy names a label key that the filter leaves out, its file waits until
 //     all identities have the key, and is stored only then. Meanwhile the file

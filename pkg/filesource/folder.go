@@ -32,7 +32,7 @@ type file struct {
 	state     source.State
 	problems  []source.Problem
 	since     time.Time // of the state, unless it is good
-	needsKeys bool      // its new text waits for label keys
+	needsKeys bool      // its new text waits for label keys or prefixes
 }
 
 // reading is the result of reading a file.
@@ -90,7 +90,7 @@ type look struct {
 	upgrade bool          // the first look after an agent that kept no index
 	wake    time.Duration // when to look again; 0: no need
 
-	mustWait func(*objects.Object) bool // true: it needs label keys, so its changed file waits; may be nil
+	mustWait func(*objects.Object) bool // true: it needs label keys or prefixes, so its changed file waits; may be nil
 	balanced func() map[string]bool     // the result of balancedIDs before this look
 }
 
@@ -447,7 +447,7 @@ func (l *look) judge(path string, was *file, r reading) *file {
 	case !first && !l.accept && len(r.contents.order) < f.versions[0].count() && l.now.Sub(r.seen) < fewerAfter:
 		l.again(fewerAfter - l.now.Sub(r.seen))
 		return l.state(f, was, lostOr(f, source.StateWaiting))
-	case l.mustWait != nil && slices.ContainsFunc(r.contents.list(), l.mustWait):
+	case l.holdsBack(r.contents) || (!first && l.holdsBack(f.versions[0].contents)):
 		f.needsKeys = true
 		l.again(whileIn)
 		return l.state(f, was, lostOr(f, source.StateWaiting))
@@ -496,10 +496,11 @@ func (l *look) settle(next *folder, meant bool) {
 		waits := f.state == source.StateGone && !meant && l.now.Sub(f.since) < goneAfter
 		for _, v := range f.versions[first:] {
 			left, ok := v.without(there)
-			if ok && f.state == source.StateGone && keep && !waits && !next.mayReplace(f) { // the file was deleted: its objects are kept only if a wrong file names them
+			isHeldBack := ok && l.holdsBack(left.contents)
+			if ok && f.state == source.StateGone && keep && !waits && !isHeldBack && !next.mayReplace(f) { // the file was deleted: its objects are kept only if a wrong file names them
 				left, ok = left.without(next.nowhere(left.ids()))
 			}
-			if ok && (keep || waits) {
+			if ok && (keep || waits || isHeldBack) {
 				kept = append(kept, left)
 				for _, id := range left.ids() {
 					there[id] = true

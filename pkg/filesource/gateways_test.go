@@ -97,12 +97,16 @@ func forEachSource(t *testing.T, test func(*testing.T, *gatewayNode)) {
 	t.Run("API server", func(t *testing.T) { test(t, newGatewayNode(t, true)) })
 }
 
-func TestARefusedEgressPolicyClosesItsDestinationsUntilItHasAGoodVersion(t *testing.T) {
+func TestARefusedEgressPolicyClosesItsDestinationsUnlessItsFileHasAGoodVersion(t *testing.T) {
 	forEachSource(t, func(t *testing.T, n *gatewayNode) {
+		afterEdit := "198.51.100.80"
+		if n.mirror != nil {
+			afterEdit = "closed [203.0.113.0/24]"
+		}
 		for _, step := range []struct{ egressIP, want string }{
 			{"wrong", "closed [203.0.113.0/24]"},
 			{"198.51.100.80", "198.51.100.80"},
-			{"wrong again", "198.51.100.80"},
+			{"wrong again", afterEdit},
 			{"198.51.100.81", "198.51.100.81"},
 		} {
 			n.write(bankJSON("billing", step.egressIP))
@@ -142,9 +146,7 @@ func TestAnEgressPolicyWithWrongSelectorsStopsNewPods(t *testing.T) {
 	n := newGatewayNode(t, true)
 	n.write(bankJSON("bill*", "198.51.100.80"))
 
-	object, refused := n.source.Refused(billingPod())
-	assert.True(t, refused)
-	assert.Equal(t, egress.Kind+" bank", object)
+	assert.ErrorContains(t, n.source.Blocker(billingPod()), egress.Kind+" bank may restrict the pod")
 }
 
 // Release 0.4.0 fails on an unknown kind among the files of the API server, and takes each

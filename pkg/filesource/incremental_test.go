@@ -160,33 +160,3 @@ func TestIncrementalResultsEqualTheFullMergeAfterEveryStep(t *testing.T) {
 		}
 	}
 }
-
-func TestWorkloadsFollowWhilePoliciesCannotBeStored(t *testing.T) {
-	s, repo, rows, _ := newSource(t)
-	m := &keyedMirror{texts: map[string]string{}}
-	startKeyed(t, s, m)
-	texts := filepath.Join(s.cfg.DataDir, "sources")
-	require.NoError(t, os.Rename(texts, texts+".away"))
-	require.NoError(t, os.WriteFile(texts, nil, 0o600))
-
-	m.set(t, "{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {namespace: x, name: k}, spec: {podSelector: {}}}", true)
-	require.True(t, s.followEvents())
-	m.set(t, "{apiVersion: v1, kind: Node, metadata: {name: n2}}", true)
-	require.Equal(t, 1, rows.Nodes.NumObjects(rows.DB.ReadTxn()))
-	require.Empty(t, repo.policies)
-	inNamespace := func(name string) labels.LabelArray {
-		return labels.PodLabels(labels.Pod{Namespace: name, Cluster: "default"})
-	}
-	object, refused := s.Unstored(inNamespace("x"))
-	require.True(t, refused, "a new pod must not escape the policy")
-	require.Equal(t, "NetworkPolicy x/k", object)
-	_, refused = s.Unstored(inNamespace("y"))
-	require.False(t, refused)
-
-	require.NoError(t, os.Remove(texts))
-	require.NoError(t, os.Rename(texts+".away", texts))
-	scan(t, s)
-	require.Len(t, repo.policies, 1)
-	_, refused = s.Unstored(inNamespace("x"))
-	require.False(t, refused)
-}

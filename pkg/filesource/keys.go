@@ -2,6 +2,7 @@ package filesource
 
 import (
 	"context"
+	"slices"
 )
 
 // Identities makes filtered label keys count for the identities of pods; see
@@ -20,6 +21,11 @@ type Identities interface {
 // scan.
 func (s *Source) SetIdentities(ids Identities) { s.ids = ids }
 
+// holdsBack reports whether the change of one of these objects must wait; c may be nil.
+func (l *look) holdsBack(c *contents) bool {
+	return l.mustWait != nil && c != nil && slices.ContainsFunc(c.list(), l.mustWait)
+}
+
 // HoldsBack reports whether changes wait for CatchUp.
 func (s *Source) HoldsBack() bool {
 	s.mu.Lock()
@@ -36,7 +42,7 @@ func (s *Source) CatchUp() {
 		return
 	}
 	p := s.pipeline.Load()
-	_ = p.RetryForKeys(&s.mu, func() error {
+	_ = p.RetryWhileWaiting(&s.mu, func() error {
 		if err := s.scan(""); p.Waiting() == nil {
 			return err
 		}

@@ -32,6 +32,7 @@ func (m *fakeMirror) Kinds() []source.Kind {
 func startMirrored(t *testing.T, m *fakeMirror, dataDir string) (*Source, *fakeRepository, *tables.Tables) {
 	s, repo, rows, _ := newSource(t)
 	s.cfg.Mirror, s.cfg.DataDir = m, dataDir
+	s.cfg.Dirs = nil
 	require.NoError(t, s.Restore())
 	scan(t, s)
 	return s, repo, rows
@@ -41,7 +42,7 @@ func policyJSON(spec string) map[string]string {
 	return map[string]string{"x/deny": `{"apiVersion":"networking.k8s.io/v1","kind":"NetworkPolicy","metadata":{"namespace":"x","name":"deny"},"spec":` + spec + `}`}
 }
 
-func TestAWrongObjectOfTheAPIServerKeepsItsLastGoodVersion(t *testing.T) {
+func TestAPolicyWhoseSubjectsCannotBeReadKeepsItsLastGoodVersion(t *testing.T) {
 	m, dir := &fakeMirror{policies: policyJSON(`{"podSelector":{}}`)}, t.TempDir()
 	s, repo, _ := startMirrored(t, m, dir)
 	const id = "NetworkPolicy/x/deny"
@@ -50,13 +51,13 @@ func TestAWrongObjectOfTheAPIServerKeepsItsLastGoodVersion(t *testing.T) {
 	_, _, err := s.Delete("NetworkPolicy", "x", "deny")
 	require.ErrorIs(t, err, ErrForeign)
 
-	m.policies = policyJSON(`{"podSelector":{},"ingress":[{"form":[]}]}`)
+	m.policies = policyJSON(`{"podSelector":{"matchLabel":{}}}`)
 	scan(t, s)
 	for range 2 {
 		require.Equal(t, good, repo.policies[id])
 		warnings := s.cfg.Warnings.List()
 		require.Len(t, warnings, 1)
-		require.Regexp(t, `^kubernetes/NetworkPolicy/x/deny: spec.ingress\[0\].form: .* stays in force$`, warnings[0].Text)
+		require.Regexp(t, `^kubernetes/NetworkPolicy/x/deny: spec.podSelector.matchLabel: .* stays in force$`, warnings[0].Text)
 		require.Equal(t, "kubectl edit networkpolicy deny -n x", warnings[0].Next)
 		s, repo, _ = startMirrored(t, m, dir)
 	}

@@ -50,6 +50,7 @@ func (s *Source) openPipeline(unknown time.Time) {
 		Folders:     s.cfg.Dirs,
 		Identities:  s.ids,
 		Unknown:     unknown,
+		Retry:       s.ask,
 		BuildAgain: func(selected func(labels.LabelArray) bool) {
 			if s.pods != nil {
 				s.pods.BuildAgain(selected)
@@ -152,22 +153,13 @@ func (s *Source) Lost(ls labels.LabelArray) (Lost, bool) {
 	return Lost{}, false
 }
 
-// Refused returns the kind and name of an object of the API server that may restrict pods with these labels, but has a
-// mistake, no closed form and no good version on this node. It never waits.
-func (s *Source) Refused(ls labels.LabelArray) (object string, found bool) {
-	return s.blocker(ls, false)
-}
-
-// Unstored is like Refused, for an object whose present version cannot be written to the disk.
-func (s *Source) Unstored(ls labels.LabelArray) (object string, found bool) {
-	return s.blocker(ls, true)
-}
-
-func (s *Source) blocker(ls labels.LabelArray, unstored bool) (string, bool) {
+// Blocker returns why a policy of the API server that is not in force keeps pods with these labels
+// from starting, or nil. It never waits.
+func (s *Source) Blocker(ls labels.LabelArray) error {
 	if p := s.pipeline.Load(); p != nil {
-		return p.Blocker(ls, unstored)
+		return p.Blocker(ls)
 	}
-	return "", false
+	return nil
 }
 
 // AwaitPolicies returns when the policies that the API server has sent so far are in force, or are

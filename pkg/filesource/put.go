@@ -77,7 +77,7 @@ func (s *Source) Put(text []byte, name string) (policies []*policytypes.Policy, 
 	if err := s.open(); err != nil {
 		return nil, 0, nil, err
 	}
-	if err := s.pipeline.Load().RetryForKeys(&s.mu, func() error { return s.putText(text, name, policies) }); err != nil {
+	if err := s.pipeline.Load().RetryWhileWaiting(&s.mu, func() error { return s.putText(text, name, policies) }); err != nil {
 		return nil, 0, nil, err
 	}
 	return policies, s.cfg.Policies.Revision(), nil, nil
@@ -168,9 +168,12 @@ func (s *Source) Delete(kind, namespace, name string) (policytypes.Resource, uin
 		}
 		return r, 0, fmt.Errorf("%w: %s; list them with: weir policy list", ErrNotFound, r)
 	}
-	api := maps.Clone(s.api)
-	delete(api, id)
-	if err := s.scanWith("", api); err != nil {
+	err := s.pipeline.Load().RetryWhileWaiting(&s.mu, func() error {
+		api := maps.Clone(s.api)
+		delete(api, id)
+		return s.scanWith("", api)
+	})
+	if err != nil {
 		return r, 0, fmt.Errorf("deleting %s: %w", r, err)
 	}
 	return r, s.cfg.Policies.Revision(), nil

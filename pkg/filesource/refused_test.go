@@ -12,7 +12,7 @@ import (
 // refusedPods returns those of three pods, as namespace/app, that may not start.
 func refusedPods(s *Source) (out string) {
 	for _, pod := range []string{"x/a", "x/b", "y/a"} {
-		if _, is := s.Refused(labels.PodLabels(labels.Pod{Namespace: pod[:1], Cluster: "default", Labels: map[string]string{"app": pod[2:]}})); is {
+		if s.Blocker(labels.PodLabels(labels.Pod{Namespace: pod[:1], Cluster: "default", Labels: map[string]string{"app": pod[2:]}})) != nil {
 			out += " " + pod
 		}
 	}
@@ -31,14 +31,5 @@ func TestAPolicyWithoutAGoodVersionOrClosedFormKeepsItsSubjectsFromStarting(t *t
 		m.policies = step.policies
 		scan(t, s)
 		require.Equal(t, step.want, refusedPods(s), "step %d", i)
-	}
-
-	_, _, _, err := s.Put([]byte(`{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: c, namespace: x},
- spec: {endpointSelector: {matchLabels: {app: b}}, egressDeny: [{toCIDRSet: [{cidrGroupRef: bad}]}]}}`), "c")
-	require.NoError(t, err)
-	for name, want := range map[string]string{"bad": "x/b", "unused": ""} {
-		m.groups = map[string]string{name: `{"apiVersion":"cilium.io/v2","kind":"CiliumCIDRGroup","metadata":{"name":"` + name + `"},"spec":{"externalCIDRs":["?"]}}`}
-		scan(t, s)
-		require.Equal(t, want, refusedPods(s))
 	}
 }

@@ -42,9 +42,13 @@ func (r *Rendered) load(o Options) (files []loaded) {
 		d.DefaultNamespace = o.Namespace
 		if err := f.contents.add(d, o); err != nil {
 			f.contents.leaveOut(LeftOut{Document: d, Refused: true}, o)
+			problems := ProblemsOf(err, d.File)
+			if r.Live {
+				f.contents.addClosed(d, o, &problems[len(problems)-1])
+			}
 			// The copies of a template have the same problems. Objects without lines are no copies.
 			repeated := func(p source.Problem) bool { return p.Line > 0 && slices.Contains(f.problems, p) }
-			f.problems = append(f.problems, slices.DeleteFunc(ProblemsOf(err, d.File), repeated)...)
+			f.problems = append(f.problems, slices.DeleteFunc(problems, repeated)...)
 		}
 	}
 	return files

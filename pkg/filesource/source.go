@@ -110,8 +110,8 @@ func (s *Source) Problems() []source.Problem {
 }
 
 // Scan looks at the folders once and applies the changes. The first scan also reads the
-// stored versions and marks the tables as synced. If changes cannot be stored, the former
-// state stays in force, and Run tries again.
+// stored versions and marks the tables as synced. If changes of the folders cannot be stored, their
+// former state stays in force, and Run tries again.
 func (s *Source) Scan() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -133,7 +133,7 @@ func (s *Source) scan(accept string) error {
 }
 
 // scanWith does the same as scan, with a new set of policies of the API. Files that wait for
-// label keys do not hold back the others, unless a folder is accepted, which is all or nothing.
+// label keys or prefixes do not hold back the others, unless a folder is accepted, which is all or nothing.
 func (s *Source) scanWith(accept string, api map[string]*file) error {
 	p := s.pipeline.Load()
 	if s.HasMirror() && !s.byEvents {
@@ -301,7 +301,7 @@ func (s *Source) Accept(dir string) (source.Folder, error) {
 	if isServer {
 		s.cfg.Mirror.Accept()
 	}
-	if err := p.RetryForKeys(&s.mu, func() error { return s.scan(dir) }); err != nil {
+	if err := p.RetryWhileWaiting(&s.mu, func() error { return s.scan(dir) }); err != nil {
 		return source.Folder{}, err
 	}
 	if s.ask(); isServer {

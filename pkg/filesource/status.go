@@ -1,7 +1,6 @@
 package filesource
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -75,7 +74,7 @@ func fileStatus(path string, f *file) source.File {
 		out.Sum = f.versions[0].Sum
 	}
 	if f.needsKeys {
-		out.Text = ingest.WaitsForKeys
+		out.Text = ingest.WaitsForKernel
 	}
 	if len(f.problems) > 0 {
 		out.Text = objects.Summary(f.problems)
@@ -99,7 +98,8 @@ const (
 	codeAddress   = "pod-address"      // a Pod object has an address that no pod can have, or that another pod has too
 	codeNotTaken  = "not-taken"        // a field of another object is ignored
 	codeKind      = "source-kind"      // objects of an unknown kind are skipped
-	codeUnkept    = "source-unkept"    // changes cannot be stored
+	codeUnkept    = "source-unkept"    // changes of files cannot be stored
+	codePrefixes  = "cidrs-pending"    // a change waits for the ipcache
 	codeKeys      = "identity-labels"  // a change waits for identities
 	codeBudget    = "policy-too-large" // policies are closed, because they do not fit
 )
@@ -161,17 +161,13 @@ func (s *Source) tell() {
 		kinds = append(kinds, health.Warning{Subject: fmt.Sprint(p.File, ":", p.Line), Text: objects.Summary([]source.Problem{p}), Next: "move the objects of this kind out of " + s.around(p.File)})
 	}
 	if err := pipeline.Unstored(); err != nil {
-		unkept = []health.Warning{{Breaks: health.BreaksEnforcement, Text: "changes of the sources cannot be stored on disk, so they are not in force: " + err.Error(), Next: "free space in or repair the directory " + s.cfg.DataDir}}
-		if _, waits := errors.AsType[*ingest.PrefixError](err); waits {
-			unkept[0].Text = "changes of the sources are not in force yet: " + err.Error()
-			unkept[0].Next = "the agent tries again; if this stays, see its warnings about the ipcache and about endpoints"
-		}
+		unkept = []health.Warning{{Breaks: health.BreaksEnforcement, Text: "changes of files or of weir policy apply cannot be stored on disk, so they are not in force: " + err.Error(), Next: "free space in or repair the directory " + s.cfg.DataDir}}
 	}
 	before := s.cfg.Warnings.List()
 	for _, c := range []struct {
 		code string
 		ws   []health.Warning
-	}{{codeHeld, held}, {codeBelow, below}, {codeRecipe, recipes}, {codeLost, lost}, {codeDuplicate, twice}, {codeNames, names}, {codeAddress, foreign}, {codeNotTaken, refused}, {codeKind, kinds}, {codeUnkept, unkept}, {codeKeys, pipeline.KeyWarnings()}, {codeBudget, pipeline.BudgetWarnings()}} {
+	}{{codeHeld, held}, {codeBelow, below}, {codeRecipe, recipes}, {codeLost, lost}, {codeDuplicate, twice}, {codeNames, names}, {codeAddress, foreign}, {codeNotTaken, refused}, {codeKind, kinds}, {codeUnkept, unkept}, {codeKeys, pipeline.KeyWarnings()}, {codePrefixes, pipeline.PrefixWarnings()}, {codeBudget, pipeline.BudgetWarnings()}} {
 		s.cfg.Warnings.Replace(c.code, c.ws...)
 		s.log(c.code, before, c.ws)
 	}

@@ -173,12 +173,12 @@ func (c *cluster) lateCRD() {
 	c.createCNP("late", "target", "ingress: [{fromEndpoints: [{matchLabels: {role: friend}}]}]")
 	stop := c.send(stream{from: c.foe, to: c.target, port: 7004})
 	c.patch(cnps+"/late", "spec: {ingress: [{fromEntities: [all], toPort: []}]}")
-	const says = "spec.ingress[0].toPort: is an unknown field; did you mean toPorts? (CiliumNetworkPolicy late); the last good version"
+	const says = "spec.ingress[0].toPort: is an unknown field; did you mean toPorts? (CiliumNetworkPolicy late); the policy is enforced in part"
 	c.awaitStatus(says)
 	c.crash(c.n1)
 	c.awaitReady(c.n1)
 	c.awaitStatus(says)
-	require.Regexp(c.t, `CiliumNetworkPolicy/default/late +broken`, c.weir("source", "list"))
+	require.Regexp(c.t, `CiliumNetworkPolicy/default/late +never`, c.weir("source", "list"))
 	stop()
 	c.delete(cnps + "/late")
 	c.awaitOpen("a deleted policy is gone", c.foe, c.target.Addresses)

@@ -27,6 +27,7 @@
 //     A mark beside the first copy tells such a difference from damage.
 //   - Amend changes the index by a line in a journal, which names the checksum of the index that it
 //     continues. So a journal never applies to an index that another release has written since.
+//   - MarkOutdated says that the API server's objects in force are newer than the index.
 //   - A damaged file is set aside. It never prevents a start.
 //
 // # After a restart

@@ -31,13 +31,14 @@ type Config struct {
 
 // Store keeps texts and index. It is for one writer at a time.
 type Store struct {
-	cfg     Config
-	index   *Index
-	asRead  bool // index was read from disk: it has nil where a new one has empty values
-	lost    bool
-	indexes []string
-	damaged map[string]bool // damaged texts that were already reported
-	pending map[string][]byte
+	cfg      Config
+	index    *Index
+	asRead   bool // index was read from disk: it has nil where a new one has empty values
+	lost     bool
+	outdated bool // see MarkOutdated
+	indexes  []string
+	damaged  map[string]bool // damaged texts that were already reported
+	pending  map[string][]byte
 
 	base       string // the checksum of the index on disk; empty: its journal must not be continued
 	amendments int    // lines of that journal
@@ -64,6 +65,7 @@ func Open(cfg Config) (*Store, error) {
 	if s.index, s.asRead = index, true; index == nil {
 		s.index = &Index{}
 	}
+	s.outdated = s.hasOutdatedMark()
 	s.base = s.index.sum
 	if err := s.replayJournal(); err != nil {
 		cfg.Logger.Error("The journal of the index of sources is damaged", "error", err)

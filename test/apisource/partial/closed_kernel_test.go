@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -27,7 +28,7 @@ const (
   versions: [{name: v2, served: true, storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]}}`
 	// Only port 80 stays open.
 	partial = `egress: [{toPorts: [{ports: [{port: "81"}], listener: {name: a}}]}, {toPorts: [{ports: [{port: "80"}, {port: "82"}]}]},
-  {toEndpoints: [{}], authentication: {mode: required}}], egressDeny: [{toGroups: [{aws: {}}], toPorts: [{ports: [{port: "82"}]}]}]`
+  {toEndpoints: [{}], toPort: []}], egressDeny: [{toGroups: [{aws: {}}], toPorts: [{ports: [{port: "82"}]}]}]`
 )
 
 var ports = []lab.Port{{Proto: types.ProtoTCP, Port: 80}, {Proto: types.ProtoTCP, Port: 81}, {Proto: types.ProtoTCP, Port: 82}}
@@ -38,22 +39,38 @@ type node struct {
 	api *apiserver.Server
 }
 
-func TestAPolicyThatCannotBeEnforcedWholeFailsClosed(t *testing.T) {
-	env := testutils.Kernel(t, apiserver.Needs()...)
-	b := box.Start(t, box.Options{BPFRoot: env.BPFRoot, Files: map[string]string{"a.yaml": "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"}})
+// start starts a node and an API server. The agent may read the given API groups of policies.
+func start(t *testing.T, o box.Options, groups string) node {
+	o.Files = map[string]string{"a.yaml": "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"}
+	b := box.Start(t, o)
 	n := node{b, t, apiserver.Start(t, apiserver.Options{Netns: string(b.Node())})}
 	n.do("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", crd)
-	n.do("POST", rbac+"/clusterroles", fmt.Sprintf(rights, ""))
+	n.do("POST", rbac+"/clusterroles", fmt.Sprintf(rights, groups))
 	n.do("POST", rbac+"/clusterrolebindings", "{metadata: {name: agent}, roleRef: {kind: ClusterRole, name: agent}, subjects: [{kind: User, name: agent}]}")
-	for _, name := range []string{"server", "old", "new"} {
-		n.do("POST", "/api/v1/namespaces/default/pods", "{metadata: {name: "+name+"}, spec: {containers: [{name: c, image: i}]}}")
-	}
 	n.await("ciliumnetworkpolicies", func() string { _, answer := n.api.Do("GET", "/apis/cilium.io/v2", ""); return answer })
+	return n
+}
+
+// follow restarts the agent with the API server as its only source.
+func (n node) follow() {
+	n.Record.AgentArgs = append(n.Record.AgentArgs, "--source-dir=", "--kubeconfig="+n.api.Kubeconfig("agent"))
+	n.restart()
+}
+
+func (n node) schedule(name, labels string) {
+	n.do("POST", "/api/v1/namespaces/default/pods", "{metadata: {name: "+name+", labels: {"+labels+"}}, spec: {containers: [{name: c, image: i}]}}")
+}
+
+func TestAPolicyThatCannotBeEnforcedWholeFailsClosed(t *testing.T) {
+	env := testutils.Kernel(t, apiserver.Needs()...)
+	n := start(t, box.Options{BPFRoot: env.BPFRoot}, "")
+	for _, name := range []string{"server", "old", "new"} {
+		n.schedule(name, "")
+	}
 	n.do("POST", policies, fmt.Sprintf(policy, "idle", "egress: [], enableDefaultDeny: {egress: true}"))
 
 	t.Log("a fresh node waits for a forbidden kind, but not for one without a CRD")
-	b.Record.AgentArgs = append(b.Record.AgentArgs, "--source-dir=", "--kubeconfig="+n.api.Kubeconfig("agent"))
-	n.restart()
+	n.follow()
 	n.awaitStatus("not allowed to read ciliumnetworkpolicies.cilium.io; the start waits")
 	require.Equal(t, "false", n.ready())
 	n.do("PATCH", rbac+"/clusterroles/agent", fmt.Sprintf(rights, "cilium.io"))
@@ -83,7 +100,7 @@ func TestAPolicyThatCannotBeEnforcedWholeFailsClosed(t *testing.T) {
 	n.api.Resume()
 	n.await("true", n.ready)
 	n.awaitStatus(says)
-	b.InForce(1)
+	n.InForce(1)
 	n.awaitOpen(old, server, "[80]")
 
 	t.Log("a good version replaces it")
@@ -134,16 +151,37 @@ func (n node) awaitStatus(part string) {
 
 func (n node) awaitOpen(from, to *lab.AttachedPod, want string) {
 	n.t.Helper()
-	n.await(want, func() string {
-		var open []uint16
-		for _, p := range ports {
-			ctx, cancel := context.WithTimeout(n.t.Context(), 300*time.Millisecond)
-			if conn, err := from.Netns.Dial(ctx, "tcp", netip.AddrPortFrom(to.Addresses[0], p.Port).String()); err == nil {
-				open = append(open, p.Port)
-				_ = conn.Close()
-			}
-			cancel()
+	n.awaitOpenAt(from, to.Addresses, want)
+}
+
+// awaitOpenAt waits until exactly the wanted ports answer, at one address of each family.
+func (n node) awaitOpenAt(from *lab.AttachedPod, to []netip.Addr, want string) {
+	n.t.Helper()
+	require.Len(n.t, to, 2)
+
+	n.await(want+" "+want, func() string {
+		var open [2][]uint16
+		var probing sync.WaitGroup
+		for family, a := range to {
+			probing.Go(func() {
+				for _, p := range ports {
+					if n.connects(from, a, p, 300*time.Millisecond) {
+						open[family] = append(open[family], p.Port)
+					}
+				}
+			})
 		}
-		return fmt.Sprint(open)
+		probing.Wait()
+		return fmt.Sprint(open[0], open[1])
 	})
+}
+
+func (n node) connects(from *lab.AttachedPod, to netip.Addr, p lab.Port, limit time.Duration) bool {
+	ctx, cancel := context.WithTimeout(n.t.Context(), limit)
+	defer cancel()
+	conn, err := from.Netns.Dial(ctx, "tcp", netip.AddrPortFrom(to, p.Port).String())
+	if err == nil {
+		_ = conn.Close()
+	}
+	return err == nil
 }

@@ -1,4 +1,5 @@
-// Package partial tests policies that a real agent can read only in part, or not at all.
+// Package partial tests policies that a real agent can read only in part, or not at all, and changes
+// that meet a full disk or a slow ipcache.
 //
 // One node reads a real API server whose CRD admits every policy.
 //
