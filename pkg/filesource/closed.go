@@ -34,6 +34,6 @@ func (c *contents) addClosed(d k8s.Document, o Options, problem *source.Problem)
 	}
 
 	problem.Parts = problem.Parts.Or(problem.Text)
-	problem.Parts.LastResort = "until then, " + form.String()
+	problem.Parts.LastResort = "in the cluster, " + form.String()
 	problem.Text = problem.Parts.String()
 }

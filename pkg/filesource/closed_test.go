@@ -109,5 +109,5 @@ func TestTheCommandsJudgeAClusterByTheClosedFormsOfItsObjects(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{"allow [192.0.2.0/24]", "deny [192.0.2.0/24 0.0.0.0/0 ::/0]"}, cidrsOf(snap.Policies["CiliumNetworkPolicy/x/c"]))
 	require.Len(t, snap.Refused, 2)
-	require.Contains(t, snap.Refused[0].Text, "until then, the policy is enforced in part; default deny: egress; left out: spec.egress[0]")
+	require.Contains(t, snap.Refused[0].Text, "in the cluster, the policy is enforced in part; default deny: egress; left out: spec.egress[0]")
 }
