@@ -72,6 +72,8 @@ func policyProblems(list gen.SourceList) []policyProblem {
 				effect = "still in force: " + strings.Join(f.Keeps, ", ")
 			case !f.LastGood.IsZero():
 				effect = "the version of " + moment(f.LastGood) + " is in force"
+			case f.State == gen.SourceNever && f.Sha256 != "":
+				effect = "it is enforced in part"
 			case f.State == gen.SourceHeld: // a kind of the API server
 				effect = outOfDate
 			case f.State == gen.SourceBroken:

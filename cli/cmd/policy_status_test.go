@@ -17,6 +17,7 @@ func TestPolicyStatusNamesEachProblemOnce(t *testing.T) {
 			{Path: "kind", State: gen.SourceHeld, Text: "forbidden"},
 			{Path: "good", State: gen.SourceGood, LastGood: then},
 			{Path: "edited", State: gen.SourceBroken, Text: "a typo", LastGood: then},
+			{Path: "closed", State: gen.SourceNever, Text: "a typo", Sha256: "1"},
 			{Path: "new", State: gen.SourceNever, Text: "a typo"},
 		}},
 	}})
@@ -26,7 +27,9 @@ kind: its objects may be out of date
   forbidden
 edited: the version of 1970-01-01T00:00:00Z is in force
   a typo
+closed: it is enforced in part
+  a typo
 new: no version is in force
   a typo
-3 policies in force, 4 problems; some endpoints have revision 6 instead of 7, see: weir status`, policyStatus{3, 7, 6, problems}.String())
+3 policies in force, 5 problems; some endpoints have revision 6 instead of 7, see: weir status`, policyStatus{3, 7, 6, problems}.String())
 }

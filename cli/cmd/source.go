@@ -20,7 +20,7 @@ func (a *app) source() *cobra.Command {
 				"was replaced by another, or has lost all its files. STATE is one of:\n\n" +
 				"- good: the present version is in force\n" +
 				"- broken: the file has a mistake; the last good version is in force\n" +
-				"- never: the file has a mistake or is missing, and there is no good version\n" +
+				"- never: the file has a mistake or is missing, and no good version is in force\n" +
 				"- held: the directory is missing, replaced or empty; the last good versions are in force\n" +
 				"- gone: the file was removed, but some of its objects are kept in force\n" +
 				"- waiting: the file may still be incomplete, or counts only after weir source accept\n" +

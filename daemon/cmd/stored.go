@@ -44,6 +44,7 @@ func (c *Config) checkVersions() error {
 		{c.DataDir, "sources/index.journal", 1},
 		{c.DataDir, "sources/index.json", 1},
 		{c.StateDir, "endpoints/*/endpoint.json", 1},
+		{c.StateDir, "identities.json", 1},
 		{c.StateDir, "l7sets.json", 1},
 		{c.StateDir, "leases.json", 1},
 		{c.StateDir, "local_allocator_state.json", 1},

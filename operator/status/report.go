@@ -41,7 +41,10 @@ func (k kind) report(ctx context.Context, client dynamic.Interface, o *unstructu
 		c.Status, c.Reason, c.Message = metav1.ConditionFalse, "Refused", problem.Error()
 		result := ""
 		if form, _ := k8s.FailClosed(text, ""); form != nil {
-			result = "; on nodes without an earlier good version, " + form.String()
+			result = "; " + form.String()
+			if form.LacksHost {
+				result = "; on nodes without an earlier good version, " + form.String()
+			}
 		}
 		if room := maxMessage - len(result); len(c.Message) > room {
 			c.Message = strings.ToValidUTF8(c.Message[:room-3], "") + "..."

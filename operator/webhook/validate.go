@@ -47,7 +47,7 @@ func judge(r *admissionv1.AdmissionRequest) *admissionv1.AdmissionResponse {
 	case err == nil:
 		answer.Warnings = traps(r.Object.Raw)
 	case hasNoEffect(r.Object.Raw) && (r.Operation == admissionv1.Create || hasNoEffect(r.OldObject.Raw)):
-		// Cilium admits it too. After a version with rules, it would leave those in force.
+		// Cilium admits it too. After a version with rules, it would silently open the pods.
 		answer.Warnings = strings.Split(err.Error(), "\n")
 	case r.Operation == admissionv1.Update && sameRules(r.Object.Raw, r.OldObject.Raw) && k8s.Check(r.OldObject.Raw) != nil:
 		// A refusal would keep a finalizer from being removed.

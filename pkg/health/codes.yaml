@@ -4,7 +4,7 @@
 - subject: Policies and their sources
   warnings:
     - code: source-held
-      cause: A policy has a mistake, or a file or directory cannot be read, so its [last good version](what-happens-when.md#policies-and-files) applies.
+      cause: A policy is [enforced in part](kubernetes-source.md#policies-that-are-enforced-in-part), or its [last good version](what-happens-when.md#policies-and-files) applies.
       next: Correct it. `kubectl describe` on a policy shows the mistake.
     - code: source-duplicate
       cause: Two files define one object. The first by name counts.
@@ -16,8 +16,11 @@
       cause: Objects of an unknown kind are skipped.
       next: Move them out of `source-dir`.
     - code: source-unkept
-      cause: Changes cannot be stored, so they do not apply.
+      cause: Changes of files cannot be stored, so they do not apply.
       next: Free space in `data-dir`.
+    - code: cidrs-pending
+      cause: A change waits until the kernel has its new CIDRs.
+      next: If it stays, see the other warnings.
     - code: source-lost
       cause: No copy of an object that was in force can be read.
       next: Restore its file, or apply or delete the policy.

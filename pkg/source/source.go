@@ -12,7 +12,7 @@ type State string
 const (
 	StateGood    State = "good"
 	StateBroken  State = "broken"  // its content has errors
-	StateNever   State = "never"   // broken, and there was never a good version
+	StateNever   State = "never"   // broken, and no good version is in force
 	StateHeld    State = "held"    // its folder is missing, empty or a different one than before
 	StateGone    State = "gone"    // the file is gone; some of its objects are kept
 	StateWaiting State = "waiting" // it may be incomplete (fewer objects than before, or open for writing), or needs new identities

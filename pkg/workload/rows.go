@@ -137,6 +137,8 @@ type CIDRGroup struct {
 	Name   string
 	Labels map[string]string
 	Blocks []netip.Prefix
+	// Refused says that the object has a mistake, so that Blocks may be only a part of what was meant.
+	Refused bool
 }
 
 // Key is namespace/name.

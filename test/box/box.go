@@ -228,6 +228,10 @@ func (b *Box) Settle() {
 		list, err := b.Agent.Sources(b.t.Context())
 		return err == nil && !slices.ContainsFunc(list.Sources, leaving)
 	})
+	b.Eventually("no change waits for its CIDRs", func() bool {
+		status, err := b.Agent.Status(b.t.Context())
+		return err == nil && !slices.ContainsFunc(status.Components, func(c gen.Component) bool { return c.Name == "cidrs-pending" })
+	})
 	b.Eventually(fmt.Sprintf("revision %d is realized", revision), func() bool {
 		rev, err := b.Agent.PolicyRevision(b.t.Context())
 		return err == nil && rev.Revision >= revision && rev.Realized >= rev.Revision

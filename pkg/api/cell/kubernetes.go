@@ -35,7 +35,7 @@ func (m asked) awaitPod(ctx context.Context, pod gen.PodRef) error {
 		}
 	}
 	if err := m.Source.AwaitPolicies(ctx); err != nil {
-		return v1.Errorf(v1.CodeNotReady, "check the disk of data-dir", "pod %s/%s waits: %v", pod.Namespace, pod.Name, err)
+		return v1.Errorf(v1.CodeNotReady, "weir status shows what the change waits for", "pod %s/%s waits: %v", pod.Namespace, pod.Name, err)
 	}
 	return nil
 }

@@ -3,7 +3,6 @@ package cell
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"log/slog"
 	"net/netip"
 
@@ -55,13 +54,7 @@ func tellManager(m *endpointmanager.Manager, source *filesource.Source, repo *re
 // awaitAddresses returns when the kernel has the entries for the announced prefixes.
 func awaitAddresses(ctx context.Context, ips *ipcache.IPCache) error {
 	ips.Thaw()
-	shares := ips.Shares() // before the wait, after which a refused entry no longer counts as moving
-
-	err := ips.WaitSynced(ctx)
-	if err := cmp.Or(err, ips.Refused()); shares && err != nil {
-		return fmt.Errorf("%w: %w", repository.ErrShared, err)
-	}
-	return err
+	return cmp.Or(ips.WaitSynced(ctx), ips.Refused())
 }
 
 type hearers struct {
@@ -145,13 +138,8 @@ func admission(s *filesource.Source) func(endpoint.Pod, labels.LabelArray) error
 		if s.HasMirror() && pod.UID != "" && ls.Equal(labels.NewLabelArray(labels.Reserved(labels.NameInit))) {
 			return v1.Errorf(v1.CodeNotReady, "weir status shows whether the API server can be read", "pod %s is refused at %s: its labels are not known", pod, regeneration.StationMetadata)
 		}
-		if object, is := s.Refused(ls); is {
-			return v1.Errorf(v1.CodeNotReady, "correct or delete the object; weir policy status shows the mistake",
-				"pod %s is refused at %s: %s may restrict the pod, but has a mistake", pod, regeneration.StationAPIAccept, object)
-		}
-		if object, is := s.Unstored(ls); is {
-			return v1.Errorf(v1.CodeNotReady, "free space in data-dir; weir status shows the error",
-				"pod %s is refused at %s: %s may restrict the pod, but cannot be stored", pod, regeneration.StationAPIAccept, object)
+		if err := s.Blocker(ls); err != nil {
+			return v1.Errorf(v1.CodeNotReady, "weir status shows what to do", "pod %s is refused at %s: %v", pod, regeneration.StationAPIAccept, err)
 		}
 		lost, is := s.Lost(ls)
 		if !is {

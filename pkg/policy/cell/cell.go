@@ -50,7 +50,8 @@ func (c Config) Module() startup.Module {
 func (c Config) newIdentities(lc cell.Lifecycle, maps *pinned.Maps, found *survey.Survey, repo *repository.Repository, log *slog.Logger) (*cache.Cache, error) {
 	ids, err := cache.New(cache.Config{
 		Logger: log, Policy: repo, Dir: c.DataDir, Former: filepath.Join(c.StateDir, "local_allocator_state.json"),
-		Busy: slices.Concat(maps.Identities(log), found.Busy), Known: found.Identities(),
+		Spare: filepath.Join(c.StateDir, cache.FileName),
+		Busy:  slices.Concat(maps.Identities(log), found.Busy), Known: found.Identities(),
 	})
 	if err == nil {
 		lc.Append(cell.Hook{OnStop: func(cell.HookContext) error { ids.Close(); return nil }})
