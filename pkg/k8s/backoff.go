@@ -19,6 +19,15 @@ type backoff struct {
 // wait pauses, and reports false if ctx has ended.
 func (b *backoff) wait(ctx context.Context) bool { return b.waitAfter(ctx, nil) }
 
+// waitToResume is waitAfter between two watches. A watch that has had its full time is renewed at once.
+func (b *backoff) waitToResume(ctx context.Context, err error) {
+	if err != nil || time.Since(b.ended) < watchFor {
+		b.waitAfter(ctx, err)
+		return
+	}
+	*b = backoff{ended: time.Now()}
+}
+
 // waitAfter is wait after an error. If the server is overloaded, the pauses grow to 30 s, and are at
 // least as long as it asks.
 func (b *backoff) waitAfter(ctx context.Context, err error) bool {

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/url"
@@ -27,7 +26,6 @@ import (
 const (
 	oneTimeout  = 10 * time.Second // for a single object
 	pageTimeout = time.Minute
-	watchFor    = 5 * time.Minute // a watch is renewed after one to two times this
 )
 
 const pageSize = 500
@@ -232,15 +230,17 @@ func (c *Client) list(ctx context.Context, path, name string, take func(object [
 }
 
 // watch calls opened, and then take for each event after a resource version. It returns nil
-// if the server ends the watch in the regular way.
+// if the server ends the watch in the regular way, and errSilent if the watch falls silent.
 func (c *Client) watch(ctx context.Context, path, after string, opened func(), take func(event string, object []byte) error) error {
-	length := watchFor + rand.N(watchFor)
-	query := url.Values{"watch": {"true"}, "allowWatchBookmarks": {"true"}, "resourceVersion": {after}, "timeoutSeconds": {fmt.Sprint(int(length.Seconds()))}}
-	return c.get(ctx, length+pageTimeout, path, query, func(d *json.Decoder) error {
+	guard := newSilenceGuard(ctx)
+	defer guard.stop()
+	query := url.Values{"watch": {"true"}, "allowWatchBookmarks": {"true"}, "resourceVersion": {after}, "timeoutSeconds": {fmt.Sprint(watchSeconds())}}
+	err := c.get(guard.ctx, longestWatch, path, query, func(d *json.Decoder) (err error) {
 		for opened(); ; {
 			var event string
 			var object json.RawMessage
-			if err := decodeEnvelope(d, fields{"type": &event, "object": &object}, nil); err == io.EOF {
+			guard.await(func() { err = decodeEnvelope(d, fields{"type": &event, "object": &object}, nil) })
+			if err == io.EOF {
 				return nil
 			} else if err != nil {
 				return err
@@ -255,4 +255,5 @@ func (c *Client) watch(ctx context.Context, path, after string, opened func(), t
 			}
 		}
 	})
+	return guard.explain(err)
 }

@@ -25,6 +25,8 @@
 //     So a policy that was replaced by one of another kind does not go before the other comes.
 //   - Watches of workloads resume without a list, unless the store was replaced, their version
 //     has expired, or the server was away for more than two minutes.
+//   - The server ends each watch within two minutes, and it resumes without a list. One that stays silent for
+//     longer, or gets no headers, is followed by a list. The mirror warns until a watch of that kind works again.
 //   - The mirror is in sync once every kind was listed. A kind of policies also counts if the
 //     server refuses it (403, 404); its known objects are then held. A forbidden kind that
 //     exists counts only if this node has read it before.

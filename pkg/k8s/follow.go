@@ -36,7 +36,7 @@ func (r Resource[T]) watchAfter(ctx context.Context, version string, interrupted
 	g.Go(func() (err error) {
 		var failed trouble
 		opened := func() { failed = trouble{}; interrupted(nil) }
-		for pause := (backoff{}); ctx.Err() == nil; pause.waitAfter(ctx, err) {
+		for pause := (backoff{}); ctx.Err() == nil; pause.waitToResume(ctx, err) {
 			if err != nil {
 				err = check(ctx)
 			}

@@ -97,7 +97,7 @@ func (t *trouble) set(err error) {
 	if t.err == nil {
 		t.since = time.Now()
 	}
-	if e, ok := errors.AsType[*apierrors.StatusError](err); ok { // its text lacks the status
+	if e, ok := errors.AsType[*apierrors.StatusError](err); ok && !isSilent(e) { // its text lacks the status
 		own := &statusError{Code: statusOf(e)}
 		if !apierrors.IsUnexpectedServerError(e) { // otherwise client-go has made the message up
 			own.Message = e.ErrStatus.Message

@@ -310,15 +310,17 @@ func (m *Mirror) follow(ctx context.Context, l listing, missing chan<- *reflecti
 // watch applies the changes after a list, until there is an error.
 func (m *Mirror) watch(ctx context.Context, l listing) error {
 	r, after := l.of, l.version
-	opened := func() { m.update(func() { r.unread = trouble{} }) }
+	opened := func() { m.watchOpened(r) }
+	works := sync.OnceFunc(func() { m.watchWorks(r) })
 	var err error
-	for pause := (backoff{}); ; pause.waitAfter(ctx, err) {
+	for pause := (backoff{}); ; pause.waitToResume(ctx, err) {
 		err = m.cfg.Client.watch(ctx, r.path(l.served), after, opened, func(event string, object []byte) error {
 			if observe := m.cfg.Client.OnEvent; observe != nil {
 				observe(r.name, event)
 			}
 			meta, text, err := r.read(l.served, object)
 			if err == nil {
+				works()
 				after = meta.ResourceVersion
 				m.apply(r, event, meta, text)
 			}
@@ -328,6 +330,8 @@ func (m *Mirror) watch(ctx context.Context, l listing) error {
 			m.update(func() { r.unread.set(err) })
 		} else if err != nil {
 			return err
+		} else {
+			works()
 		}
 	}
 }

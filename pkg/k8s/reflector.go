@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"sync"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -53,7 +54,7 @@ func (m *Mirror) followWorkloads(ctx context.Context, r *reflection) {
 	for pause := (backoff{}); ctx.Err() == nil; pause.waitAfter(ctx, err) {
 		f := &follower{m: m, r: r, client: client}
 		source := &cache.ListWatch{ListWithContextFunc: f.list, WatchFuncWithContext: f.watch}
-		options := cache.ReflectorOptions{Name: r.name, MinWatchTimeout: watchFor}
+		options := cache.ReflectorOptions{Name: r.name}
 		err = cache.NewReflectorWithOptions(source, &item{}, f, options).ListAndWatchWithContext(ctx)
 		if err != nil && ctx.Err() == nil && statusOf(err) != http.StatusGone { // an expired resource version is normal
 			m.update(func() { r.unread.set(err) })
@@ -73,6 +74,9 @@ func (f *follower) retry(ctx context.Context, mayRepeat func(status int) bool, r
 		case disconnected(err):
 			s.end(err)
 			continue // the next session comes after a pause; a further one would let it look healthy
+		case isSilent(err): // the reflector lists next
+			f.m.update(func() { f.r.unread.set(err) })
+			return err
 		case err != nil && mayRepeat(statusOf(err)):
 			f.m.update(func() { f.r.unread.set(err) })
 		default:
@@ -118,7 +122,6 @@ func (f *follower) list(ctx context.Context, _ metav1.ListOptions) (runtime.Obje
 		out.ResourceVersion = list.GetResourceVersion()
 		o.Continue = list.GetContinue()
 		if o.Continue == "" {
-			f.watchEnds = time.Time{}
 			return out, nil
 		}
 	}
@@ -136,6 +139,10 @@ func (f *follower) request(o metav1.ListOptions) *rest.Request {
 // so only those reach it that need a list.
 func (f *follower) watch(ctx context.Context, o metav1.ListOptions) (w watch.Interface, err error) {
 	streaming := o.SendInitialEvents != nil
+	if streaming && f.m.wasSilent(f.r) { // it is a watch too; the reflector then asks for a plain list
+		return nil, errSilent
+	}
+
 	interrupted := time.Now().Before(f.watchEnds)
 	mayRepeat := isTransient
 	if streaming { // a server without streaming lists may say so by an internal error
@@ -146,7 +153,6 @@ func (f *follower) watch(ctx context.Context, o metav1.ListOptions) (w watch.Int
 	}
 
 	o.Watch = true
-	length := time.Duration(*o.TimeoutSeconds) * time.Second
 	err = f.retry(ctx, mayRepeat, func(session context.Context) error {
 		if !streaming {
 			if err := f.checkResumable(session, interrupted); err != nil {
@@ -154,16 +160,18 @@ func (f *follower) watch(ctx context.Context, o metav1.ListOptions) (w watch.Int
 			}
 		}
 
-		f.watchEnds = time.Now().Add(length)
 		interrupted = true // for a further attempt
-		limited, cancel := context.WithTimeout(session, length+pageTimeout)
-		events, err := f.request(o).Watch(limited)
+		limited, cancel := context.WithTimeout(session, longestWatch+pageTimeout)
+		events, err := GuardedWatch(limited, o, func(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
+			f.watchEnds = time.Now().Add(time.Duration(*o.TimeoutSeconds) * time.Second)
+			return f.request(o).Watch(ctx)
+		})
 		if err != nil {
 			cancel()
 			return err
 		}
 
-		f.m.update(func() { f.r.unread = trouble{} })
+		f.m.watchOpened(f.r)
 		out := make(chan watch.Event)
 		proxy := watch.NewProxyWatcher(out)
 		go func() {
@@ -204,9 +212,10 @@ func (f *follower) checkResumable(ctx context.Context, interrupted bool) error {
 	return nil
 }
 
-// relay converts the events of a watch. It ends the watch at an error after which it can be resumed.
+// relay converts the events of a watch. It ends the watch at an error, and hides those after which it can be resumed.
 func (f *follower) relay(session context.Context, o metav1.ListOptions, in watch.Interface, out chan<- watch.Event, stop <-chan struct{}) {
 	listing := o.SendInitialEvents != nil
+	works := sync.OnceFunc(func() { f.m.watchWorks(f.r) })
 	// The reflector lists again after a watch that has ended at once without an event.
 	e := watch.Event{Type: watch.Bookmark, Object: &item{ObjectMeta: metav1.ObjectMeta{ResourceVersion: o.ResourceVersion}}}
 	for send := !listing; ; send = true {
@@ -222,24 +231,37 @@ func (f *follower) relay(session context.Context, o metav1.ListOptions, in watch
 		select {
 		case e, open = <-in.ResultChan():
 		case <-stop:
+			return
 		}
-		if !open || session.Err() != nil {
+		if session.Err() != nil {
+			return
+		}
+		if !open {
+			works()
 			return
 		}
 
 		if e.Type == watch.Error {
-			if err := apierrors.FromObject(e.Object); !listing && statusOf(err) != http.StatusGone {
+			err := apierrors.FromObject(e.Object)
+			resumes := !listing && statusOf(err) != http.StatusGone && !isSilent(err)
+			if resumes || isSilent(err) {
 				f.m.update(func() { f.r.unread.set(err) })
-				return
 			}
-			continue
+			if !resumes {
+				select {
+				case out <- e:
+				case <-stop:
+				}
+			}
+			return
 		}
 
+		works()
 		if observe := f.m.cfg.Client.OnEvent; observe != nil && !listing {
 			observe(f.r.name, string(e.Type))
 		}
 		if m := e.Object.(metav1.Object); e.Type == watch.Bookmark {
-			listing = listing && m.GetAnnotations()[metav1.InitialEventsAnnotationKey] == ""
+			listing = listing && !endsInitialEvents(e)
 			e.Object = &item{ObjectMeta: metav1.ObjectMeta{ResourceVersion: m.GetResourceVersion(), Annotations: m.GetAnnotations()}}
 		} else {
 			e.Object = f.convert(e.Object)
@@ -294,6 +316,7 @@ func (f *follower) UpdateResourceVersion(version string) {
 }
 
 func (f *follower) Replace(list []any, version string) error {
+	f.watchEnds = time.Time{} // the next watch follows no failure
 	l := listing{of: f.r, version: version, objects: map[string]string{}}
 	var converted []*objects.Object
 	for _, object := range list {

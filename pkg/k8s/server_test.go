@@ -41,6 +41,7 @@ type server struct {
 	bodies  map[string]string // fixed answers
 	watches map[string]*io.PipeWriter
 	down    bool
+	stuck   map[string]string // watches send "nothing", or only "headers"
 
 	streams  bool     // it has streaming lists
 	requests []string // "list PATH", "stream PATH", "watch PATH" or "get PATH"
@@ -50,6 +51,9 @@ func (s *server) RoundTrip(r *http.Request) (*http.Response, error) {
 	path, query := "/"+strings.TrimPrefix(r.URL.Path, "/"), r.URL.Query()
 	s.mu.Lock()
 	delay := s.delay[path]
+	if query.Has("watch") && s.stuck[path] == "nothing" {
+		delay = time.Hour
+	}
 	s.mu.Unlock()
 	if !wait.Sleep(r.Context(), delay) {
 		return nil, r.Context().Err()
@@ -86,10 +90,16 @@ func (s *server) RoundTrip(r *http.Request) (*http.Response, error) {
 		body, events := io.Pipe()
 		context.AfterFunc(r.Context(), func() { events.CloseWithError(r.Context().Err()) })
 		seconds, _ := strconv.Atoi(query.Get("timeoutSeconds"))
-		time.AfterFunc(time.Duration(seconds)*time.Second, func() { events.Close() })
+		time.AfterFunc(time.Duration(seconds)*time.Second, func() {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			if s.stuck[path] == "" {
+				events.Close()
+			}
+		})
 		s.watches[path] = events
 		var initial string
-		if query.Has("sendInitialEvents") {
+		if query.Has("sendInitialEvents") && s.stuck[path] == "" {
 			for _, name := range names {
 				initial += eventText(path, "ADDED", s.object(name))
 			}
@@ -170,7 +180,7 @@ type fixture struct {
 func simulate(t *testing.T, test func(*testing.T, *fixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &server{uid: "first", version: 100, names: map[string][]string{policies: {"a"}}, status: map[string]int{},
-			delay: map[string]time.Duration{}, bodies: map[string]string{}, watches: map[string]*io.PipeWriter{}}
+			delay: map[string]time.Duration{}, bodies: map[string]string{}, stuck: map[string]string{}, watches: map[string]*io.PipeWriter{}}
 		for _, k := range kinds {
 			if !k.isPolicy() {
 				s.names[k.path("v1")] = nil

@@ -113,6 +113,9 @@ func (r *reflection) whyUnread() (text, next string) {
 	default:
 		text, next = fmt.Sprintf("%s cannot be read: %v", r.qualified(), r.unread.err), "kubectl get -A "+r.qualified()
 	}
+	if isSilent(r.unread.err) {
+		return text + "; changes apply minutes late", "check the proxies and load balancers between this node and the API server"
+	}
 	switch {
 	case !r.known:
 		return text + "; the start waits for them, and running pods keep their policies", next

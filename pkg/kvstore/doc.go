@@ -24,6 +24,7 @@
 //   - Agents watch only state/, with one watch, so a number comes before its endpoints.
 //   - A watch hears nothing of a replaced store. So the epoch is read at every check and before
 //     every new watch. Whoever finds that the revision went back writes a new epoch.
+//   - The stream of a watch is tested twice a minute. If it is silent, the watch resumes on a new one.
 //   - An endpoint that is older than the epoch comes from a snapshot. Readers ignore it, and its
 //     node writes it again if it is still true.
 //   - A node that finds its lease gone after an outage reads all keys, as after a loss.

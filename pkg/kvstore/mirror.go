@@ -1,6 +1,7 @@
 package kvstore
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -78,8 +79,8 @@ func (f *follower) setStatus(problem error) {
 
 // follow watches until the connection fails, or, with a nil error, until a new list is needed.
 func (f *follower) follow(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(etcd.WithRequireLeader(ctx))
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(etcd.WithRequireLeader(ctx))
+	defer cancel(nil)
 	if err := f.check(ctx); err != nil {
 		return err
 	}
@@ -94,14 +95,18 @@ func (f *follower) follow(ctx context.Context) error {
 	}
 	go func() { // the client would resume the watch by itself, perhaps on another store
 		f.client.ActiveConnection().WaitForStateChange(ctx, connectivity.Ready)
-		cancel()
+		cancel(errDisconnected)
 	}()
-	changes := f.client.Watch(ctx, f.keys.state(), etcd.WithPrefix(), etcd.WithRev(f.revision+1))
+	changes := guardedWatch(ctx, cancel, f.newWatcher(), f.keys.state(), f.revision+1, f.cfg.Silence)
 	tick := time.NewTicker(f.cfg.Check)
 	defer tick.Stop()
 	for f.revision != 0 {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
 		f.setStatus(nil)
 		select {
+		case <-ctx.Done():
 		case <-f.lost:
 			f.mirror.Lost(false)
 		case <-tick.C:
@@ -116,7 +121,7 @@ func (f *follower) follow(ctx context.Context) error {
 			case answer.CompactRevision != 0:
 				f.revision = 0
 			case !open:
-				return errDisconnected
+				return cmp.Or(context.Cause(ctx), errDisconnected)
 			case answer.Err() != nil:
 				return fmt.Errorf("watch the keys: %w", answer.Err())
 			default:

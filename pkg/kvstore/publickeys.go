@@ -89,8 +89,18 @@ func (e keyExchange) follow(ctx context.Context, report func(map[string]string, 
 
 	ctx, cancel := context.WithTimeout(ctx, keyListEvery)
 	defer cancel()
+	ctx, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	silence := func() error {
+		if errors.Is(context.Cause(ctx), errSilent) {
+			return errSilent
+		}
+		return nil
+	}
 	changes := make(chan etcd.WatchChan, 1) // opening a watch blocks while etcd is away
-	go func(from int64) { changes <- e.client.Watch(ctx, e.prefix, etcd.WithPrefix(), etcd.WithRev(from)) }(revision + 1)
+	go func(from int64) {
+		changes <- guardedWatch(ctx, end, etcd.NewWatcher(e.client), e.prefix, from, defaultSilence)
+	}(revision + 1)
 
 	var watch etcd.WatchChan
 	for check := time.Tick(keyCheckEvery); ; {
@@ -98,7 +108,7 @@ func (e keyExchange) follow(ctx context.Context, report func(map[string]string, 
 		case watch = <-changes:
 		case batch, open := <-watch:
 			if !open || batch.Err() != nil {
-				return nil
+				return silence()
 			}
 			for _, event := range batch.Events {
 				update(string(event.Kv.Key), string(event.Kv.Value), event.Kv.ModRevision, event.Type == etcd.EventTypeDelete)
@@ -107,7 +117,7 @@ func (e keyExchange) follow(ctx context.Context, report func(map[string]string, 
 		case <-check:
 			own, err := e.get(ctx, e.own)
 			if ctx.Err() != nil {
-				return nil
+				return silence()
 			} else if err != nil {
 				return err
 			}

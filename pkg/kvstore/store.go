@@ -35,6 +35,8 @@ type Config struct {
 	Check  time.Duration // between two checks of epoch and lease; 5 seconds
 	Count  time.Duration // between two counts of the keys; 10 minutes
 	List   time.Duration // between two whole lists, on average; 12 hours
+
+	Silence time.Duration // between two tests of the watch, and for the answer to one; 30 seconds
 }
 
 // Store is the connection of one node. It implements store.Store.
@@ -42,6 +44,8 @@ type Store struct {
 	cfg    Config
 	keys   keys
 	client *etcd.Client
+
+	newWatcher func() etcd.Watcher // for each watch
 
 	granting chan struct{} // holds a token while a lease is being granted
 	lease    atomic.Int64  // 0: none
@@ -57,12 +61,14 @@ type Store struct {
 func New(cfg Config) (*Store, error) {
 	cfg.Lease, cfg.Check = cmp.Or(cfg.Lease, 15*time.Minute), cmp.Or(cfg.Check, 5*time.Second)
 	cfg.Count, cfg.List = cmp.Or(cfg.Count, 10*time.Minute), cmp.Or(cfg.List, 12*time.Hour)
+	cfg.Silence = cmp.Or(cfg.Silence, defaultSilence)
 	client, err := cfg.connect()
 	if err != nil {
 		return nil, err
 	}
 	return &Store{cfg: cfg, keys: cfg.keys(), client: client, granting: make(chan struct{}, 1), lost: make(chan struct{}, 1),
-		status: store.Status{Name: "etcd", Problem: errors.New("there is no connection yet"), Since: time.Now()}}, nil
+		newWatcher: func() etcd.Watcher { return etcd.NewWatcher(client) },
+		status:     store.Status{Name: "etcd", Problem: errors.New("there is no connection yet"), Since: time.Now()}}, nil
 }
 
 // Status implements store.Store.

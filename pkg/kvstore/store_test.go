@@ -52,12 +52,16 @@ func TestT8ARevokedLeaseIsReplaced(t *testing.T) {
 
 // tampered is a watch that loses events, or stands still.
 type tampered struct {
-	etcd.Watcher
 	drop  atomic.Int32
 	pause sync.RWMutex // no new watch starts while it is locked
 }
 
-func (w *tampered) Watch(ctx context.Context, key string, options ...etcd.OpOption) etcd.WatchChan {
+type tamperedWatcher struct {
+	etcd.Watcher
+	*tampered
+}
+
+func (w tamperedWatcher) Watch(ctx context.Context, key string, options ...etcd.OpOption) etcd.WatchChan {
 	w.pause.RLock()
 	defer w.pause.RUnlock()
 	in, out := w.Watcher.Watch(ctx, key, options...), make(chan etcd.WatchResponse)
@@ -77,8 +81,9 @@ func (w *tampered) Watch(ctx context.Context, key string, options ...etcd.OpOpti
 
 func (s *server) tamperedNode(name string) (storetest.Node, *tampered) {
 	reader := s.open(s.t, name)
-	w := &tampered{Watcher: reader.client.Watcher}
-	reader.client.Watcher, reader.cfg.Count = w, time.Nanosecond
+	w := &tampered{}
+	reader.newWatcher = func() etcd.Watcher { return tamperedWatcher{etcd.NewWatcher(reader.client), w} }
+	reader.cfg.Count = time.Nanosecond
 	return storetest.Start(s.t, reader), w
 }
 
