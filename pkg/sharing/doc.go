@@ -22,10 +22,12 @@
 //     node than its own. So is a set with a reserved label.
 //   - The copy of a peer's pod counts only in a prefix of its node, and with the peer's name as its cluster.
 //   - A node does not publish the addresses of its former prefixes.
-//   - A new endpoint waits a few seconds until it is published. If the store takes no write, it starts
+//   - A new endpoint waits a few seconds until it is published. If the store is slow or takes no write, it starts
 //     unpublished, and a new set gets a provisional number. It cannot start if the store may have other
 //     labels for its address, nor with a new set before the store was read once.
 //     It does not wait until other nodes have read its entry.
+//   - If the new labels of a running pod have no number after 2 seconds, its entry is withdrawn. Their claim goes first.
+//   - An entry yields to its Pod object 2 seconds after that object has given up the entry's labels.
 //   - One goroutine claims and releases, and another publishes. Each repeats a write until it succeeds.
 //     After a start or a loss the claims come first; otherwise a pod is published while its claim runs.
 //     If etcd has no free number, each claim searches until it times out after 10 seconds, and eight run at a time.

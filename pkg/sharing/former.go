@@ -29,7 +29,10 @@ func formerAddr(resource string) (netip.Addr, bool) {
 // Restore keeps the pods of other nodes that the kernel knows in force, until the store has
 // been read. Their names and named ports come from Config.File. Call it before Run and before
 // the ipcache starts.
-func (s *Sharing) Restore(inKernel map[netip.Addr]identity.NumericIdentity) {
+//
+// The file lacks the last pods that a killed agent saw. If needsPorts is true of them, they count as
+// unknown pods, because their labels without their ports would pass a deny by port name.
+func (s *Sharing) Restore(inKernel map[netip.Addr]identity.NumericIdentity, needsPorts func(netip.Addr) bool) {
 	saved := s.load()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -39,11 +42,14 @@ func (s *Sharing) Restore(inKernel map[netip.Addr]identity.NumericIdentity) {
 			continue
 		}
 		s.former[a] = nil
-		s.cfg.Book.UpsertMetadata(single(a), ipcache.SourceRestored, formerOwner+a.String(), ipcache.Metadata{Labels: set})
+		metadata := ipcache.Metadata{Labels: set}
 		if r := saved[a]; r != nil && r.set.Value() == store.SetName(set) {
 			s.former[a] = r
-			s.cfg.OnPods([]netip.Addr{a})
+		} else if needsPorts(a) {
+			metadata = ipcache.Metadata{Identity: identity.ReservedUnknownPod}
 		}
+		s.cfg.Book.UpsertMetadata(single(a), ipcache.SourceRestored, formerOwner+a.String(), metadata)
+		s.cfg.OnPods([]netip.Addr{a})
 	}
 }
 

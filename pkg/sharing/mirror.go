@@ -135,13 +135,15 @@ func (s *Sharing) put(e store.Endpoint) {
 func (s *Sharing) set(resource string, r *remote) {
 	old := s.remotes[resource]
 	var told, kept []netip.Addr
-	if old != nil && old.labels != nil && !s.refused[resource] {
+	if old != nil && old.labels != nil && !s.refused[resource] && !old.outdated {
 		told = old.addrs
 	}
 	delete(s.remotes, resource)
 	delete(s.waiting, resource)
 	delete(s.refused, resource)
+	outdated := s.isOutdated(resource, r)
 	if r != nil {
+		r.outdated = outdated
 		s.remotes[resource] = r
 		if s.numbers.named(r.set.Value()) == nil {
 			s.waiting[resource] = true
@@ -149,7 +151,7 @@ func (s *Sharing) set(resource string, r *remote) {
 		if s.refuses(r) {
 			s.refused[resource] = true
 		} else {
-			if r.labels != nil {
+			if r.labels != nil && !outdated {
 				kept = r.addrs
 			}
 			for _, a := range kept {
@@ -309,7 +311,7 @@ func (s *Sharing) readNodes() <-chan struct{} {
 	wait.Signal(s.publisher.wake)
 	for resource, r := range maps.Clone(s.remotes) {
 		if s.refuses(r) != s.refused[resource] {
-			s.set(resource, r)
+			s.set(resource, new(*r))
 		}
 	}
 	for a, r := range s.former {

@@ -13,6 +13,7 @@ import (
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/fault"
+	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/store"
 	"github.com/weirnet/weir/pkg/wait"
 )
@@ -20,6 +21,7 @@ import (
 // publish writes the endpoints of the rows if they have changed.
 func (s *Sharing) publish(ctx context.Context, rows []*endpoint.Row) error {
 	want := map[store.Key]store.Endpoint{}
+	away := s.away()
 	s.mu.Lock()
 	for _, r := range rows {
 		if e, ok := s.entry(r); ok {
@@ -27,12 +29,13 @@ func (s *Sharing) publish(ctx context.Context, rows []*endpoint.Row) error {
 		}
 	}
 	losses := s.losses
-	if s.awaitsClaims(want) {
+	overdue := s.noteUrgent(rows)
+	if s.awaitsClaims(want) && (len(overdue) == 0 || away) {
 		s.behind = len(want)
 		s.mu.Unlock()
 		return nil
 	}
-	unnumbered := s.fillNumbers(want)
+	unnumbered := s.fillNumbers(want, overdue)
 	skip := !s.rewrite && reflect.DeepEqual(want, s.written)
 	s.rewrite = false
 	for _, e := range want { // before the write, which may take effect although it fails
@@ -81,15 +84,17 @@ func (s *Sharing) markVisible(e store.Endpoint) {
 // AwaitPublished waits a few seconds for the store to have a new endpoint. After that the pod may
 // start unknown to other nodes, but not with the labels of the last pod at its address: that is an error.
 func (s *Sharing) AwaitPublished(ctx context.Context, row func() *endpoint.Row) error {
-	ctx, cancel := context.WithTimeout(ctx, publishWait)
+	limit := publishWait
+	if id := row().Identity; id > identity.MaxNumericIdentity { // it is provisional, so Acquire has waited already
+		limit -= numberWait
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for {
 		r := row()
 		s.mu.Lock()
 		e, wanted := s.entry(r)
-		stale := slices.ContainsFunc(e.Addresses, func(a netip.Addr) bool {
-			return slices.ContainsFunc(s.visible[a], func(set string) bool { return set != e.Set })
-		})
+		stale := s.hasOtherLabels(e)
 		written, wrote, failure := s.written[e.Key()], s.wrote, cmp.Or(s.publisher.failure, s.claimer.failure, ctx.Err())
 		s.mu.Unlock()
 		switch {
@@ -139,13 +144,19 @@ func (s *Sharing) awaitsClaims(want map[store.Key]store.Endpoint) bool {
 	return s.tried == nil
 }
 
+// numberOf returns the shared number of a set; 0: none. s.mu is held.
+func (s *Sharing) numberOf(set string) identity.NumericIdentity {
+	return cmp.Or(s.claimed[set], s.numbers.idOf(set))
+}
+
 // fillNumbers gives the endpoints their numbers, and updates s.behind. An endpoint whose set has no
-// number keeps its former entry, or is left out. The result counts these endpoints. s.mu is held.
-func (s *Sharing) fillNumbers(want map[store.Key]store.Endpoint) (unnumbered int) {
+// number keeps its former entry until the set is overdue. Otherwise it is left out, so that other
+// nodes use its Pod object. The result counts these endpoints. s.mu is held.
+func (s *Sharing) fillNumbers(want map[store.Key]store.Endpoint, overdue map[string]bool) (unnumbered int) {
 	s.behind = 0
 	for k, e := range want {
 		former := s.written[k]
-		e.Identity = cmp.Or(s.claimed[e.Set], s.numbers.idOf(e.Set))
+		e.Identity = s.numberOf(e.Set)
 		if s.beginning() || !reflect.DeepEqual(e, former) {
 			s.behind++
 		}
@@ -154,7 +165,7 @@ func (s *Sharing) fillNumbers(want map[store.Key]store.Endpoint) (unnumbered int
 			continue
 		}
 		unnumbered++
-		if former.UID == e.UID && former.Pod == e.Pod && former.Identity != 0 {
+		if former.UID == e.UID && former.Pod == e.Pod && former.Identity != 0 && !overdue[e.Set] {
 			want[k] = former
 		} else {
 			delete(want, k)

@@ -18,6 +18,7 @@ type remote struct {
 	labels    *number // only its set counts; nil: not known yet
 	uidAt     uint32  // in names
 	stale     bool    // the store lacks it; it stays until the grace period ends
+	outdated  bool    // it yields to its Pod object; see relabelling
 }
 
 func remoteOf(e store.Endpoint) *remote {

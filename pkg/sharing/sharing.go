@@ -25,11 +25,12 @@ const (
 	retryAfter  = 500 * time.Millisecond
 	firstList   = 3 * time.Second  // longest wait of the start for the store
 	longestList = time.Minute      // the same, while its list is arriving
+	numberWait  = 2 * time.Second  // longest wait for the shared number of new labels
 	publishWait = 4 * time.Second  // longest wait of a new pod; a store that is back is read again within 3 s
 	slowAfter   = 30 * time.Second // numbers that differ for longer cause a warning
 )
 
-// addressBook is ipcache.
+// addressBook is node.Ports, which passes the changes on to the ipcache.
 type addressBook interface {
 	UpsertMetadata(prefix netip.Prefix, src ipcache.Source, resource string, m ipcache.Metadata)
 	RemoveMetadata(prefix netip.Prefix, resource string)
@@ -90,6 +91,9 @@ type Sharing struct {
 	compared bool                                // setShared was called
 	rows     func() []*endpoint.Row              // of RunWrites
 	observe  []func(bool)
+
+	relabelled map[string]*relabelling // by resource; each has a remote
+	urgent     map[string]urgentSet    // by name
 }
 
 // New makes the cache take its numbers from the store. It starts nothing.
@@ -101,6 +105,7 @@ func New(cfg Config) *Sharing {
 		numbers: numbers{byID: map[identity.NumericIdentity]*number{}, byName: map[string]*number{}},
 		remotes: map[string]*remote{}, waiting: map[string]bool{}, refused: map[string]bool{}, former: map[netip.Addr]*remote{}, claimed: map[string]identity.NumericIdentity{},
 		visible: map[netip.Addr][]string{}, doubted: true, rewrite: true,
+		relabelled: map[string]*relabelling{}, urgent: map[string]urgentSet{},
 	}
 	cfg.Identities.Share(&s.numbers)
 	cfg.Tables.Published = s.pod
@@ -124,6 +129,7 @@ func (s *Sharing) Run(ctx context.Context) {
 			nodesChanged = s.readNodes()
 		case <-tick.C:
 			s.endGrace()
+			s.reviewRelabelled()
 			s.warn()
 			if begun := time.Now(); !begun.Before(nextSave) {
 				s.save()

@@ -148,6 +148,8 @@ func (n *node) warnings() (codes []string) {
 	return codes
 }
 
+func noPorts(netip.Addr) bool { return false }
+
 func pass(d time.Duration) { time.Sleep(d); synctest.Wait() }
 
 // run runs a test on a node whose clock moves only while everything waits.
@@ -257,7 +259,7 @@ func TestWhatAStoreLacksStaysUntilTheOthersCouldWriteIt(t *testing.T) {
 	run(t, func(t *testing.T, n *node) {
 		a, b := pod("n1", 1, "a", 300), pod("n2", 2, "a", 300)
 		require.NoError(t, n.cfg.Identities.Hold(400, set("former")))
-		n.Restore(map[netip.Addr]identity.NumericIdentity{a.Addresses[0]: 400, pod("", 3, "", 0).Addresses[0]: 400})
+		n.Restore(map[netip.Addr]identity.NumericIdentity{a.Addresses[0]: 400, pod("", 3, "", 0).Addresses[0]: 400}, noPorts)
 		pass(time.Hour)
 		n.Replace(ids{300: set("a")}, []store.Endpoint{a, b})
 		pass(store.Grace - time.Second)
@@ -290,7 +292,7 @@ func TestARestoredPodGoesWhenItsNodeLosesThePrefix(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, atomicfile.Write(n.cfg.File, saved, 0o600))
 		require.NoError(t, n.cfg.Identities.Hold(300, set("a")))
-		n.Restore(map[netip.Addr]identity.NumericIdentity{stays.Addresses[0]: 300, goes.Addresses[0]: 300})
+		n.Restore(map[netip.Addr]identity.NumericIdentity{stays.Addresses[0]: 300, goes.Addresses[0]: 300}, noPorts)
 		w := n.cfg.Tables.Write()
 		w.PutNode(&workload.Node{Name: "n1", PodCIDRs: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/25")}})
 		w.Commit()
@@ -511,22 +513,14 @@ func TestANewPodStartsAlthoughTheStoreTakesNoWrite(t *testing.T) {
 	})
 }
 
-func TestANewSetWaitsForAStoreThatIsSlowOrWasNeverRead(t *testing.T) {
-	for _, prepare := range []func(*node){
-		func(n *node) { n.setAway(errors.New("away")) },
-		func(n *node) { n.Replace(nil, nil); n.do(func() { n.slow = 5 * time.Second }) },
-	} {
-		run(t, func(t *testing.T, n *node) {
-			row := &endpoint.Row{State: regeneration.StateWaitingForIdentity}
-			row.Labels = set("new")
-			pass(time.Second)
-			prepare(n)
-			n.guard.Lock()
-			n.rows = []*endpoint.Row{row}
-			n.guard.Unlock()
-			n.wakeWriters()
-			_, err := n.Identities().Acquire(t.Context(), row.Labels)
-			require.ErrorContains(t, err, "has not given them a number")
-		})
-	}
+func TestANewSetWaitsForAStoreThatWasNeverRead(t *testing.T) {
+	run(t, func(t *testing.T, n *node) {
+		row := &endpoint.Row{State: regeneration.StateWaitingForIdentity}
+		row.Labels = set("new")
+		pass(time.Second)
+		n.setAway(errors.New("away"))
+		n.putRows(row)
+		_, err := n.Identities().Acquire(t.Context(), row.Labels)
+		require.ErrorContains(t, err, "has not given them a number")
+	})
 }

@@ -37,11 +37,11 @@ func (s *Sharing) Identities() Identities { return Identities{s.cfg.Identities, 
 // endpoint must have the set, so that RunWrites claims it. If that endpoint already carries
 // traffic, the set gets a provisional number after the wait, so that the former labels end.
 //
-// A new endpoint gets one when the claim has failed, because the store may need that very pod: an
+// A new endpoint gets one too, because the store may be slow, or need that very pod: an
 // admission webhook. But the store must have been read once, or AwaitPublished could not know
 // whether it has other labels for the pod's address.
 func (i Identities) Acquire(ctx context.Context, set labels.LabelArray) (*identity.Identity, error) {
-	s, limit := i.s, time.After(2*time.Second) // the endpoint then shows the reason, and asks again with its newest labels
+	s, limit := i.s, time.After(numberWait) // the endpoint then shows the reason, and asks again with its newest labels
 	for {
 		s.mu.Lock()
 		wrote, failure, rows := s.wrote, s.claimer.failure, s.rows
@@ -56,8 +56,9 @@ func (i Identities) Acquire(ctx context.Context, set labels.LabelArray) (*identi
 			return nil, ctx.Err()
 		case <-limit:
 			status := s.cfg.Store.Status()
-			refused := s.wasListed() && cmp.Or(status.Problem, failure) != nil
-			if rows != nil && slices.ContainsFunc(rows(), func(r *endpoint.Row) bool { return r.State.Alive() && (exposed(r) || refused) && r.Labels.Equal(set) }) {
+			if rows != nil && slices.ContainsFunc(rows(), func(r *endpoint.Row) bool {
+				return r.State.Alive() && (exposed(r) || s.wasListed()) && r.Labels.Equal(set)
+			}) {
 				defer wait.Signal(s.compare)
 				return i.Cache.Acquire(ctx, set)
 			}
@@ -134,16 +135,10 @@ func (s *Sharing) repeat(ctx context.Context, w *writer, round func() error) {
 
 // claimAndRelease claims the sets of the rows, and releases the other sets.
 func (s *Sharing) claimAndRelease(ctx context.Context, rows []*endpoint.Row) error {
-	sets := map[string]labels.LabelArray{}
-	for _, r := range rows {
-		if isPod(r) {
-			sets[store.SetName(r.Labels)] = r.Labels
-		}
-	}
 	s.mu.Lock()
 	losses := s.losses
 	s.mu.Unlock()
-	unclaimed := s.claimAll(ctx, sets, losses)
+	sets, unclaimed := s.claimAll(ctx, rows, losses)
 	if unclaimed != nil && s.away() {
 		return unclaimed // without a list, Publish would remove the endpoints of these sets
 	}
@@ -171,49 +166,102 @@ func (s *Sharing) wasListed() bool {
 	}
 }
 
-// claimAll claims the sets that were not claimed yet, or whose number has left the mirror.
-// A failed claim stops the others only if the store is away.
-func (s *Sharing) claimAll(ctx context.Context, sets map[string]labels.LabelArray, losses int) error {
+// claimAll claims the sets of the rows that were not claimed yet, or whose number has left the mirror.
+// Those of running pods come first. A failed claim stops the others only if the store is away.
+// It returns all sets of the round, by name.
+func (s *Sharing) claimAll(ctx context.Context, rows []*endpoint.Row, losses int) (sets map[string]labels.LabelArray, err error) {
+	var running, starting []labels.LabelArray
+	for _, r := range rows {
+		if isPod(r) && exposed(r) {
+			running = append(running, r.Labels)
+		} else if isPod(r) {
+			starting = append(starting, r.Labels)
+		}
+	}
+	queue := &claimQueue{s: s, sets: append(running, starting...), taken: map[string]labels.LabelArray{}}
+
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(parallelClaims)
-	var failed error
-	for name, set := range sets {
-		known := s.numbers.idOf(name)
-		s.mu.Lock()
-		done := known != 0 && s.claimed[name] == known
-		s.mu.Unlock()
-		if done {
-			continue
-		}
-		if own := s.cfg.Identities.NumberOf(set); known == 0 && s.numbers.SetOf(own) == nil {
-			known = own
-		}
+	var failures [parallelClaims]error
+	for i := range failures {
 		g.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, callTimeout)
-			defer cancel()
-			var id identity.NumericIdentity
-			err := fault.Around(fault.Store, "claim", func() (err error) { id, err = s.cfg.Store.Claim(ctx, set, known); return err })
-			if err != nil && s.away() {
-				return fmt.Errorf("claim the number of %s: %w", set, err)
-			}
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			switch {
-			case errors.Is(err, store.ErrFull):
-				failed = fmt.Errorf("%w; exclude labels with many values from identities with the label filter", err)
-			case err != nil:
-				failed = fmt.Errorf("claim the number of %s: %w", set, err)
-			case s.losses == losses: // otherwise the answer may come from the former store
-				s.claimed[name] = id
-				s.apply(store.Change{Identities: identity.IdentityMap{id: set}})
+			for set := queue.next(); set != nil && ctx.Err() == nil; set = queue.next() {
+				err := s.claim(ctx, set, losses)
+				if err != nil && s.away() {
+					return err
+				}
+				failures[i] = cmp.Or(err, failures[i])
 			}
 			return nil
 		})
 	}
-	if err := g.Wait(); err != nil {
-		return err
+	err = g.Wait()
+	for _, set := range queue.sets { // after a failure; they are still in use
+		queue.taken[store.SetName(set)] = set
 	}
-	return failed
+	return queue.taken, cmp.Or(err, cmp.Or(failures[:]...))
+}
+
+// claimQueue hands out the sets of one round of claims, each of them once.
+type claimQueue struct {
+	s     *Sharing // its lock guards the rest
+	sets  []labels.LabelArray
+	taken map[string]labels.LabelArray // by name
+}
+
+// next returns the next set, or nil. A round can take minutes, so the new labels of a pod that
+// the store has with other ones go first, also if they came after the round began.
+func (q *claimQueue) next() labels.LabelArray {
+	q.s.mu.Lock()
+	defer q.s.mu.Unlock()
+	for name, u := range q.s.urgent {
+		if q.taken[name] == nil {
+			q.taken[name] = u.set
+			return u.set
+		}
+	}
+
+	for len(q.sets) > 0 {
+		set, name := q.sets[0], store.SetName(q.sets[0])
+		q.sets = q.sets[1:]
+		if q.taken[name] == nil {
+			q.taken[name] = set
+			return set
+		}
+	}
+	return nil
+}
+
+// claim claims a set, unless this node has claimed the number that the mirror has for it.
+func (s *Sharing) claim(ctx context.Context, set labels.LabelArray, losses int) error {
+	name := store.SetName(set)
+	known := s.numbers.idOf(name)
+	s.mu.Lock()
+	done := known != 0 && s.claimed[name] == known
+	s.mu.Unlock()
+	if done {
+		return nil
+	}
+	if own := s.cfg.Identities.NumberOf(set); known == 0 && s.numbers.SetOf(own) == nil {
+		known = own
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	var id identity.NumericIdentity
+	err := fault.Around(fault.Store, "claim", func() (err error) { id, err = s.cfg.Store.Claim(ctx, set, known); return err })
+	if errors.Is(err, store.ErrFull) {
+		return fmt.Errorf("%w; exclude labels with many values from identities with the label filter", err)
+	} else if err != nil {
+		return fmt.Errorf("claim the number of %s: %w", set, err)
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.losses == losses { // otherwise the answer may come from the former store
+		s.claimed[name] = id
+		s.apply(store.Change{Identities: identity.IdentityMap{id: set}})
+	}
+	return nil
 }
 
 // releaseOthers releases the claimed sets that are neither among sets nor in an entry that the store may have.

@@ -5,12 +5,15 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"slices"
 
 	"github.com/cilium/hive/cell"
 
 	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
+	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/relabel"
+	"github.com/weirnet/weir/pkg/endpoint/survey"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/identity"
@@ -18,6 +21,7 @@ import (
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/maps/ipcachemap"
 	"github.com/weirnet/weir/pkg/node"
+	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/sharing"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/store"
@@ -59,7 +63,6 @@ type needs struct {
 	Warnings   *health.Registry
 	Tables     *tables.Tables
 	Identities *cache.Cache
-	Addresses  *ipcache.IPCache
 	Ports      *node.Ports
 }
 
@@ -76,7 +79,7 @@ func (c Config) newSharing(m needs) (*sharing.Sharing, error) {
 	}
 	return sharing.New(sharing.Config{
 		Logger: m.Log, Warnings: m.Warnings, Node: c.Node, Pools: c.Pools, RequirePrefixes: c.RequirePrefixes, IgnorePrefixes: c.IgnorePrefixes, Store: s, Source: source,
-		Tables: m.Tables, Identities: m.Identities, Book: m.Addresses, OnPods: m.Ports.Changed, File: c.File,
+		Tables: m.Tables, Identities: m.Identities, Book: m.Ports, OnPods: m.Ports.Changed, File: c.File,
 	}), nil
 }
 
@@ -89,6 +92,9 @@ type running struct {
 	Endpoints *endpointmanager.Manager
 	Mover     *relabel.Mover
 	Cluster   *cluster.Cluster
+	Node      *node.Node
+	Found     *survey.Survey
+	Policies  *repository.Repository
 	Keeper    *upkeep.Keeper
 	Warnings  *health.Registry
 }
@@ -106,7 +112,12 @@ func read(ctx context.Context, m running) error {
 	if err != nil {
 		return fmt.Errorf("read the ipcache map: %w", err)
 	}
-	m.Sharing.Restore(inKernel)
+	hasPortNames := m.Policies.HasPortNames()
+	m.Sharing.Restore(inKernel, func(a netip.Addr) bool {
+		isOwn := func(r endpoint.Record) bool { return r.IPv4 == a || r.IPv6 == a } // in chained mode no pool tells
+		return hasPortNames && !slices.ContainsFunc(m.Found.Records, isOwn)
+	})
+	m.Node.ObserveLabels(m.Sharing.PodRelabelled)
 	m.Sharing.Observe(func(shared bool) { m.Cluster.SetShared(shared); m.Keeper.Wake() })
 	m.Start.Go("following the shared store", func(ctx context.Context) error { m.Sharing.Run(ctx); return nil })
 	m.Sharing.AwaitList(ctx)
