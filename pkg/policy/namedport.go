@@ -271,6 +271,9 @@ func (x *Index) eachGiver(c *types.CIDRPeer, name types.NamedPort, emit func(net
 	})
 }
 
+// HasPorts reports whether an egress rule has a port name.
+func (n *Names) HasPorts() bool { return len(n.ports) > 0 }
+
 // peersOf returns the rule's peers, with the wildcard for nil.
 func peersOf(r *types.Rule) []types.Peer {
 	if r.Peers == nil {
