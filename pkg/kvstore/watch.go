@@ -30,7 +30,7 @@ func guardedWatch(ctx context.Context, end context.CancelCauseFunc, w etcd.Watch
 
 	changes := open(ctx, etcd.WithPrefix(), etcd.WithRev(from))
 	go func() {
-		defer w.Close()
+		defer func() { _ = w.Close() }() // it only says that a context has ended
 		for wait.Sleep(ctx, limit) {
 			test, cancel := context.WithCancel(ctx)
 			open(test)

@@ -115,7 +115,7 @@ func TestChangesApplyBesideSilentWatches(t *testing.T) {
 	c.patch(pods+"/caller", "metadata: {labels: {role: foe}}")
 	for _, a := range append(server.Addresses, guarded.Addresses...) {
 		isRefused := func() bool {
-			return !reaches(caller, a) && !reaches(caller, a) && strings.Count(c.status(), "has fallen silent") == 2
+			return strings.Count(c.status(), "has fallen silent") == 2 && !reaches(caller, a)
 		}
 		require.True(t, box.Soon(2*patience, time.Second, isRefused), "%s is still open, or no warning says why it was late:\n%s", a, c.status())
 	}
