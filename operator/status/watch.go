@@ -20,6 +20,7 @@ import (
 
 	"github.com/weirnet/weir/internal/egress"
 	table "github.com/weirnet/weir/internal/ingest/kinds"
+	"github.com/weirnet/weir/pkg/k8s"
 )
 
 // resync is the time between two checks of an unchanged object. A check renews an expired Event.
@@ -114,7 +115,9 @@ func (k kind) listWatch(client dynamic.Interface) *cache.ListWatch {
 			return firstServed(k, func(r schema.GroupVersionResource) (runtime.Object, error) { return client.Resource(r).List(ctx, o) })
 		},
 		WatchFuncWithContext: func(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
-			return firstServed(k, func(r schema.GroupVersionResource) (watch.Interface, error) { return client.Resource(r).Watch(ctx, o) })
+			return firstServed(k, func(r schema.GroupVersionResource) (watch.Interface, error) {
+				return k8s.GuardedWatch(ctx, o, client.Resource(r).Watch)
+			})
 		},
 	}
 }

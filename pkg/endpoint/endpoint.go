@@ -17,7 +17,7 @@ import (
 )
 
 // Config holds what all endpoints of an agent share. All fields are required
-// except Observe, BootID and Settings.
+// except AnnouncePorts, Observe, BootID and Settings.
 type Config struct {
 	Logger     *slog.Logger
 	StateDir   string        // <state>/endpoints: has one directory per endpoint, named by its number
@@ -25,6 +25,9 @@ type Config struct {
 	Settings   *SettingsBook // settings of pods that outlive reboots; nil: settings end with the boot
 	Queue      *BuildQueue
 	Identities identities
+	// AnnouncePorts returns when the policies of all endpoints know the named ports of a row
+	// under the identity that it is about to get.
+	AnnouncePorts func(context.Context, *Row, identity.NumericIdentity) error
 	// Observe is called for every change, in order, by the goroutine that has the
 	// turn. It must not block and must not take a turn of the endpoint. old is nil
 	// for the first row.

@@ -30,7 +30,7 @@ const (
 )
 
 // SetLabels gives the endpoint its labels and named ports. A change of identity-relevant
-// labels sends it back to waiting-for-identity. The newest labels always win, in whatever
+// labels or of ports sends it back to waiting-for-identity. The newest labels always win, in whatever
 // order the allocations end. The kernel keeps the old identity until the next build.
 func (e *Endpoint) SetLabels(ids, infos labels.LabelArray, ports policytypes.NamedPorts) error {
 	return e.Update(func(t *Turn) {
@@ -44,8 +44,8 @@ func (e *Endpoint) SetLabels(ids, infos labels.LabelArray, ports policytypes.Nam
 		case relabelled:
 			t.Row.Identity = 0
 			t.needIdentity("labels changed")
-		case renamed && t.state != regeneration.StateWaitingForIdentity:
-			t.regenerate(regeneration.LevelPolicy, "named ports changed")
+		case renamed && len(ids) > 0:
+			t.needIdentity("named ports changed")
 		}
 	})
 }
@@ -91,11 +91,11 @@ func (e *Endpoint) resolveIdentity() {
 		row := e.Row()
 		var id *identity.Identity
 		err := e.Pass(regeneration.StationIdentity, "", func() (err error) {
-			id, err = e.cfg.Identities.Acquire(e.alive, row.Labels)
+			id, err = e.acquire(row)
 			return err
 		})
 		if err == nil {
-			done, err := e.takeIdentity(row.LabelRevision, id.ID, row.Labels)
+			done, err := e.takeIdentity(row, id.ID)
 			if done || err != nil {
 				return
 			}
@@ -112,25 +112,43 @@ func (e *Endpoint) resolveIdentity() {
 	}
 }
 
-// takeIdentity gives the endpoint the identity if it belongs to the newest labels.
+// acquire takes the identity of a row's labels, and announces the named ports. A build could
+// not do that, because it would wait for the builds of other endpoints.
+func (e *Endpoint) acquire(row *Row) (*identity.Identity, error) {
+	id, err := e.cfg.Identities.Acquire(e.alive, row.Labels)
+	if err != nil || e.cfg.AnnouncePorts == nil {
+		return id, err
+	}
+	if err := e.cfg.AnnouncePorts(e.alive, row, id.ID); err != nil {
+		e.cfg.Identities.Release(id.ID)
+		return nil, err
+	}
+	return id, nil
+}
+
+// takeIdentity gives the endpoint the identity if it belongs to the newest labels and ports.
 // Otherwise, or if the endpoint is being deleted, it releases the identity.
-func (e *Endpoint) takeIdentity(revision uint64, id identity.NumericIdentity, ls labels.LabelArray) (done bool, err error) {
+func (e *Endpoint) takeIdentity(asked *Row, id identity.NumericIdentity) (done bool, err error) {
 	t, err := e.LockAlive()
 	if err != nil {
 		e.cfg.Identities.Release(id)
 		return false, err
 	}
 	defer t.Unlock()
-	if t.Row.LabelRevision != revision && !t.Row.Labels.Equal(ls) {
+	if !t.Row.Labels.Equal(asked.Labels) || !maps.Equal(t.Row.NamedPorts, asked.NamedPorts) {
 		t.after = append(t.after, func() { e.cfg.Identities.Release(id) })
 		return false, nil
 	}
 	if _, twice := e.own.held[id]; twice {
 		t.after = append(t.after, func() { e.cfg.Identities.Release(id) })
 	}
-	e.own.held[id], e.own.resolving = ls, false
+	e.own.held[id], e.own.resolving = asked.Labels, false
+	level := regeneration.LevelLoad
+	if t.Row.Identity == id { // needIdentity has asked for the programs, and a build may have begun since
+		level = regeneration.LevelPolicy
+	}
 	t.Row.Identity = id
-	t.regenerate(regeneration.LevelLoad, "identity "+id.String())
+	t.regenerate(level, "identity "+id.String())
 	return true, nil
 }
 

@@ -62,7 +62,7 @@
       next: Check the server and the credentials; see [faults](kubernetes-source.md#when-something-fails).
     - code: kubernetes-unread
       cause: One kind cannot be read from the API server.
-      next: Give the agent its [RBAC permissions](kubernetes-source.md#rbac), or install the CRD.
+      next: Give the agent its [RBAC permissions](kubernetes-source.md#rbac), install the CRD, or repair a stuck proxy.
     - code: kubernetes-unannounced
       cause: The agent cannot write its WeirNode.
       next: Start the operator with `--own-kinds`, and apply the chart's RBAC rules again.

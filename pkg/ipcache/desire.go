@@ -45,14 +45,19 @@ func (t *tombs) has(p netip.Prefix, resource string) bool {
 	return ok
 }
 
-// electOwner stores the owners of a prefix, and finds the winner among them. c.mu is held.
-func (c *IPCache) electOwner(p netip.Prefix, all []*owner) {
-	var best *owner
+// strongest returns the winner among the owners of a prefix, or nil. c.mu is held.
+func (c *IPCache) strongest(p netip.Prefix, all []*owner) (best *owner) {
 	for _, o := range all {
 		if !o.metadata.empty() && (best == nil || c.stronger(p, o, best)) {
 			best = o
 		}
 	}
+	return best
+}
+
+// electOwner stores the owners of a prefix, and finds the winner among them. c.mu is held.
+func (c *IPCache) electOwner(p netip.Prefix, all []*owner) {
+	best := c.strongest(p, all)
 	if c.losers[p] = slices.DeleteFunc(all, func(o *owner) bool { return o == best }); len(c.losers[p]) == 0 {
 		delete(c.losers, p)
 	}

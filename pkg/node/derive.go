@@ -69,14 +69,14 @@ func (n *Node) tell(moved bool) [3]<-chan struct{} {
 			continue
 		}
 		for pod := range n.cfg.Tables.PodsOf(txn, namespace.Name) {
-			want[podResource+pod.Key()] = n.sayPod(txn, pod)
+			want[podResource+pod.Key()] = n.sayChangedPod(txn, pod)
 		}
 	}
 	for pod, gone := range changed.Pods {
 		if gone {
 			want[podResource+pod.Key()] = said{}
 		} else {
-			want[podResource+pod.Key()] = n.sayPod(txn, pod)
+			want[podResource+pod.Key()] = n.sayChangedPod(txn, pod)
 		}
 	}
 	n.update(want)
@@ -172,7 +172,7 @@ func (n *Node) update(want map[string]said) {
 		}
 		for _, p := range after {
 			if !same || !slices.Contains(before, p) {
-				n.cfg.Book.UpsertMetadata(p, now.source, resource, now.metadata)
+				n.bookOf(resource).UpsertMetadata(p, now.source, resource, now.metadata)
 			}
 		}
 		for _, p := range before {
@@ -186,7 +186,7 @@ func (n *Node) update(want map[string]said) {
 	}
 	for resource, prefixes := range gone {
 		for _, p := range prefixes {
-			n.cfg.Book.RemoveMetadata(p, resource)
+			n.bookOf(resource).RemoveMetadata(p, resource)
 		}
 	}
 	if len(ofPods) > 0 {

@@ -9,7 +9,7 @@
 // endpoints of the service default/kubernetes get the label kube-apiserver beside those of
 // their node, or of an outside address. Pods that use a
 // node's network count as that node. Pods on other nodes have the identity of their
-// labels; Ports tells the policy their named ports.
+// labels; Ports gives the policy their named ports before the ipcache gets these labels.
 //
 // The addresses of Calico's IPIP, VXLAN and WireGuard devices come from the annotations of
 // Nodes. Such an address is ignored if a Pod, a Service or the status of a Node has it.

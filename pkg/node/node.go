@@ -11,6 +11,7 @@ import (
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/workload"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
@@ -31,7 +32,7 @@ type addresses interface {
 	close()
 }
 
-// Config of a Node. All fields but Cluster, Filter and the functions are required.
+// Config of a Node. All fields but Cluster, Filter, PodBook and the functions are required.
 type Config struct {
 	Logger  *slog.Logger
 	Name    string // of the local node, as in the Node and Pod objects
@@ -39,6 +40,7 @@ type Config struct {
 	Filter  *labels.Filter
 	Tables  *tables.Tables
 	Book    addressBook
+	PodBook addressBook // for the addresses of pods; nil: Book
 	// Former returns the labels of the identity that the last agent left for an address;
 	// nil: none.
 	Former func(netip.Addr) labels.LabelArray
@@ -74,6 +76,8 @@ type Node struct {
 	nodes   []string         // resources that are updated together
 
 	networks uint64 // the revision of Tables.NodeNetworks that nodes is derived from
+
+	relabelled func(pod *workload.Pod, from, to labels.LabelArray) // see ObserveLabels
 }
 
 // New opens the network namespace of the calling thread, which must be the

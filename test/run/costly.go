@@ -5,6 +5,7 @@ var costlyTests = []string{
 	"TestBothSpellingsUpgradeEachReleaseWithReusedValues",                // install
 	"TestTheAPIServerAcceptsLowLimitsWithTheReusedDefaultsOfEachRelease", // install
 	"TestLongListsSurviveAnUpgradeAndTheWayBack",                         // test/cluster
+	"TestChangesApplyBesideSilentWatches",                                // test/apisource
 	"TestSampledCasesAcrossNodes",                                        // test/cluster
 	"TestTheLabProbesServices",                                           // test/cluster
 	"TestTheShopWithEachStore",                                           // test/cluster

@@ -181,12 +181,15 @@ type manager struct {
 	Settings   *endpoint.SettingsBook
 	Queue      *endpoint.BuildQueue
 	Identities *cache.Cache
+	Policies   *repository.Repository
+	Found      *survey.Survey
 	Sharing    *sharing.Sharing
 	Owner      ownership.Owner
 }
 
 func (c Config) newManager(m manager) *endpointmanager.Manager {
 	each := endpoint.Config{Logger: m.Log, StateDir: filepath.Join(c.StateDir, "endpoints"), BootID: c.Boot, Settings: m.Settings, Queue: m.Queue, Identities: m.Identities}
+	each.AnnouncePorts = announcePorts(m.Policies, m.Found)
 	if m.Sharing != nil {
 		each.Identities = m.Sharing.Identities()
 	}

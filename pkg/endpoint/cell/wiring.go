@@ -67,11 +67,13 @@ type hearers struct {
 	Counters    *counters.Counters
 	Attachments *creator.Attachments
 	Leases      *ipam.PodLeases
+	Addresses   *ipcache.IPCache
 }
 
 // hearManager tells other modules of changes of endpoints.
 func hearManager(m hearers) {
 	m.Endpoints.Observe(m.forget)
+	m.Endpoints.Observe(m.settlePorts)
 	m.Endpoints.Observe(conditions.Programs(m.Warnings))
 	m.Leases.Reclaim = m.reclaim
 }
@@ -155,15 +157,14 @@ type resolver struct {
 	source *filesource.Source
 }
 
-// Resolve returns the entries of an endpoint's policy. Before that it tells the
-// repository which endpoint has the addresses, so that rules with named ports know this
-// pod before other pods can reach it.
+// Resolve returns the entries of an endpoint's policy. Before that it makes sure that the
+// repository has the pod, which the deletion of a former one at its address may have removed.
 func (r resolver) Resolve(_ context.Context, row *endpoint.Row) (regenerator.Resolved, error) {
 	pods := map[netip.Addr]policy.Pod{}
 	for _, a := range row.Addrs() {
 		pods[a] = policy.Pod{Identity: row.Identity, NamedPorts: row.NamedPorts}
 	}
-	r.repo.UpdatePods(pods, nil)
+	r.repo.AddPods(pods)
 	if lost, is := r.source.Lost(row.Labels); is {
 		return regenerator.Resolved{Keep: lost.String(), Revision: r.repo.Revision()}, nil
 	}

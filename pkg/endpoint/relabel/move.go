@@ -124,7 +124,7 @@ func (m *Mover) Restore(ctx context.Context, restore func()) {
 			}
 		}
 	}
-	m.cfg.Policies.UpdatePods(pods, nil)
+	m.cfg.Policies.AddPods(pods)
 	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
 	if err := errors.Join(m.announce(ctx, changes), m.cfg.Addresses.WaitSynced(ctx)); err != nil {

@@ -89,8 +89,8 @@ func (c Config) Module() startup.Module {
 func (c Config) commonSteps() []startup.Step {
 	return []startup.Step{
 		startup.Do(stepStandIns, c.startStandIns, startup.Sources),
-		startup.Do(startup.Ports, func(ctx context.Context, p *node.Ports) error { return p.Tell(ctx) }, startup.Addresses),
-		startup.Loop("following the ports of pods on other nodes", func(ctx context.Context, p *node.Ports) error { p.Run(ctx); return nil }, startup.Ports, startup.Requests),
+		startup.Do(startup.Ports, func(ctx context.Context, p *node.Ports) error { return p.Start(ctx) }, startup.Addresses),
+		startup.Loop("following the ports of pods on other nodes", func(ctx context.Context, p *node.Ports) error { p.Run(ctx); return nil }, startup.Builds),
 		startup.Loop("following the nodes", func(ctx context.Context, m nodes) error { m.Cluster.Watch(ctx, m.Keeper.Wake); return nil }, startup.Requests),
 		startup.Loop("checking the settings of the node", func(ctx context.Context, k *upkeep.Keeper) error { return k.Run(ctx, c.Check, c.DatapathCheck) }, startup.Requests),
 	}
@@ -166,8 +166,9 @@ func (c Config) newProber(nodes *cluster.Cluster, warnings *health.Registry) *no
 	return &nodehealth.Prober{Every: c.Probe, Pools: c.Routing.Pools, Nodes: nodes.Nodes, MTU: mtu, Warnings: warnings}
 }
 
-func newPorts(rows *tables.Tables, ips *ipcache.IPCache, repo *repository.Repository) *node.Ports {
-	return node.NewPorts(rows, ips, repo)
+func newPorts(rows *tables.Tables, ips *ipcache.IPCache, ids *cache.Cache, repo *repository.Repository, found *survey.Survey) *node.Ports {
+	isNew := func(a netip.Addr) bool { return len(found.Records) > 0 && found.IdentityAt(a) == 0 }
+	return node.NewPorts(node.PortsConfig{Tables: rows, Addresses: ips, Identities: ids, Policies: repo, IsNew: isNew})
 }
 
 func (c Config) newLeases(rows *tables.Tables, source *filesource.Source, log *slog.Logger) (*ipam.PodLeases, error) {
@@ -192,7 +193,7 @@ func (c Config) newNode(lc cell.Lifecycle, rows *tables.Tables, ips *ipcache.IPC
 	cfg.OnHostLabels = func(a labels.LabelArray) { ids.SetHostLabels(a); repo.SetHostLabels(a) }
 	var gateways []netip.Addr // also if the settings name others
 	if c.Routing.MultiNode || c.Chained {
-		cfg.OnPods = ports.Changed
+		cfg.PodBook, cfg.OnPods = ports, ports.Changed
 		for _, pool := range c.Routing.Pools {
 			if a, ok := workload.ReservedGateway(pool); ok {
 				gateways = append(gateways, a)

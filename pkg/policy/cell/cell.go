@@ -2,6 +2,7 @@ package cell
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"net/netip"
 	"path/filepath"
@@ -12,8 +13,10 @@ import (
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/endpoint/survey"
 	"github.com/weirnet/weir/pkg/fqdn"
+	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/ipcache"
+	"github.com/weirnet/weir/pkg/maps/ipcachemap"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/startup"
@@ -38,7 +41,7 @@ func (c Config) Module() startup.Module {
 		ID: "policy", Does: "policies and the identities of addresses",
 		Provide: []any{c.newIdentities, c.newRepository, c.newIPCache, fqdn.New},
 		Steps: []startup.Step{
-			startup.Do(startup.Addresses, func(ctx context.Context, ips *ipcache.IPCache) error { return ips.Start(ctx) }, startup.Node, startup.Store),
+			startup.Do(startup.Addresses, startAddresses, startup.Node, startup.Store),
 			startup.Do(startup.Names, func(ctx context.Context, m *fqdn.Manager) error { m.Start(ctx); return nil }, startup.Sources),
 			startup.Loop("refreshing DNS names", func(ctx context.Context, m *fqdn.Manager) error { m.Run(ctx); return nil }, startup.Builds),
 			startup.Do(startup.Pruned, prune, startup.Waited),
@@ -77,10 +80,33 @@ type kept struct {
 	cell.In
 	Addresses  *ipcache.IPCache
 	Identities *cache.Cache
+	Policies   *repository.Repository
+	Maps       *pinned.Maps
+}
+
+// startAddresses starts the ipcache. Pods keep the prefix identities of their own addresses,
+// which the restored policy maps may need for named ports.
+func startAddresses(ctx context.Context, m kept) error {
+	var apart []netip.Prefix
+	err := m.Maps.IPCache.Each(func(p netip.Prefix, e ipcachemap.Entry) {
+		if !p.IsSingleIP() || e.PrefixIdentity == e.Identity {
+			return
+		}
+		if where, _ := m.Identities.Held(identity.NumericIdentity(e.PrefixIdentity)).Prefix(); where == p {
+			apart = append(apart, p)
+		}
+	})
+	if err != nil {
+		return fmt.Errorf("read the ipcache map: %w", err)
+	}
+
+	m.Policies.RestoreApart(apart)
+	return m.Addresses.Start(ctx)
 }
 
 // prune releases the identities and prefixes that only former endpoints used.
 func prune(_ context.Context, m kept) error {
+	m.Policies.ReleaseRestored()
 	m.Addresses.Prune()
 	m.Identities.ReleaseRestored()
 	return nil

@@ -24,6 +24,7 @@
 //   - The prefixes of a policy are in the kernel before it, and stay until no endpoint
 //     enforces it any more (Hold). Leaders are chosen for the old and the new policies together, so
 //     each shared identity is right for both.
+//   - The named ports of a pod are in all policy maps before its address has its identity (ExpectPods).
 //   - An identity may be removed (UpdateIdentities) only after the last subject that has
 //     it.
 //   - A rule number is never used for another rule, also not by a later process:

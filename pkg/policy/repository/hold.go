@@ -146,16 +146,23 @@ func (n prefixNews) concerns(needed map[netip.Prefix]bool) bool {
 	return n.haveMoved
 }
 
-// releasePrefixes ends a hold when all endpoints enforce the revision.
-func (r *Repository) releasePrefixes(ps []*types.Policy, revision uint64) {
+// awaitEnforced returns when all endpoints enforce the revision, or with false if the agent stops first.
+func (r *Repository) awaitEnforced(revision uint64) bool {
 	for {
 		err := r.progress.Enforced(context.Background(), revision)
 		if errors.Is(err, context.Canceled) {
-			return
+			return false
 		} else if err == nil && (r.nodeFailure == nil || r.nodeFailure() == nil) {
-			break
+			return true
 		}
 		time.Sleep(time.Second) // the endpoint tries its build again
+	}
+}
+
+// releasePrefixes ends a hold when all endpoints enforce the revision.
+func (r *Repository) releasePrefixes(ps []*types.Policy, revision uint64) {
+	if !r.awaitEnforced(revision) {
+		return
 	}
 	r.changing.Lock()
 	defer r.changing.Unlock()

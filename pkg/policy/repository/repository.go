@@ -64,6 +64,7 @@ type Repository struct {
 	changing  sync.Mutex
 	names     policy.Names          // of the policies; guarded by changing, like the rest of this block
 	apart     map[netip.Prefix]bool // addresses of pods among the announced prefixes
+	apartPods apartPods
 	told      map[netip.Prefix]bool
 	observer  SharingObserver
 	shareFrom int                           // see policy.Names.Leaders
@@ -408,6 +409,7 @@ func (r *Repository) moving(pods map[netip.Addr]policy.Pod) map[netip.Addr]polic
 func (r *Repository) change(e policy.Events) (wait func(context.Context)) {
 	affected, prefixes, revision := r.apply(e)
 	if prefixes {
+		r.keepApart()
 		r.tellPrefixes(nil, true, false)
 	}
 	if affected == nil {
@@ -455,7 +457,7 @@ func (r *Repository) tellPrefixes(touched []netip.Prefix, apart, regrouped bool)
 	}
 	if apart {
 		old := r.apart
-		r.apart = r.names.Apart(r.Index())
+		r.apart = r.apartPods.with(r.names.Apart(r.Index()))
 		touched = slices.AppendSeq(slices.AppendSeq(touched, maps.Keys(old)), maps.Keys(r.apart))
 	}
 	first := r.told == nil
