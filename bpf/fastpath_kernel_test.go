@@ -200,20 +200,24 @@ func newHistory(t *testing.T, f family, seed uint64) *history {
 	h := &history{node: n, Rand: rand.New(rand.NewPCG(seed, 0)), f: f, pods: []*endpoint{a, b}, revision: 1, services: services}
 	h.serve(81)
 	h.serve(82)
+	h.serve(83)
 	require.NoError(t, n.coll.Maps[lbmap.FlowsName].Lookup(uint32(0), &h.table))
 	t.Cleanup(func() { h.table.Close() })
 	return h
 }
 
-// serve makes a port of the outside address a frontend, with some backends of each kind.
+// serve makes a port of the outside address a frontend, with some backends of each kind. Port 83 is an exposed one.
 func (h *history) serve(port uint16) {
 	backends := slices.DeleteFunc([]netip.AddrPort{
 		netip.AddrPortFrom(h.pods[0].addr(h.f), 80), netip.AddrPortFrom(h.pods[1].addr(h.f), 80), netip.AddrPortFrom(outside(h.f), 80),
 	}, func(netip.AddrPort) bool { return h.IntN(4) == 0 })
-	affinity := oneOf[uint32](h, 0, 0, 0, 1<<20)
-	deleted := port == 82 && h.IntN(3) == 0
+	affinity := oneOf[uint32](h, 0, 0, 0, 86400)
+	deleted := port != 81 && h.IntN(3) == 0
 	for _, proto := range []types.Proto{types.ProtoTCP, types.ProtoUDP} {
 		frontend := workload.Frontend{Addr: netip.AddrPortFrom(outside(h.f), port), Proto: proto}
+		if port == 83 {
+			frontend = lbmap.AsExposed(oneOf(h, frontend, frontend.AtAnyNode()))
+		}
 		require.NoError(h.t, h.services.Set("x/web", frontend, backends, affinity))
 		if deleted {
 			require.NoError(h.t, h.services.Delete(frontend))
@@ -333,7 +337,7 @@ func (h *history) change(e *endpoint) {
 		a := outside(h.f)
 		h.know(netip.PrefixFrom(a, a.BitLen()).String(), oneOf[uint32](h, 1, 1001, 2002, closed), oneOf[uint32](h, 0, 0, 50))
 	case 9:
-		h.serve(oneOf[uint16](h, 81, 82))
+		h.serve(oneOf[uint16](h, 81, 82, 83))
 	case 11:
 		h.setNeighbour(h.f, oneOf[uint32](h, 0, loopback))
 	case 10: // other flows push translations out
@@ -347,7 +351,7 @@ func (h *history) change(e *endpoint) {
 
 // frame completes the packet; some frames have a damaged header or are cut short.
 func (h *history) frame(p packet) []byte {
-	sport, dport := oneOf[uint16](h, 80, 80, 80, 80, 80, 81), oneOf[uint16](h, 80, 80, 80, 80, 80, 81, 81, 82)
+	sport, dport := oneOf[uint16](h, 80, 80, 80, 80, 80, 80, 81, 83), oneOf[uint16](h, 80, 80, 80, 80, 80, 81, 81, 82, 83, 83)
 	if h.IntN(4) == 0 {
 		p = oneOf(h, p.udp(sport, dport, "?"), p.udp(sport, dport, "?"), p.udp(sport, dport, "?"), p.udp(80, 53, "?"), p.udp(53, 80, dnsAnswer))
 	} else {

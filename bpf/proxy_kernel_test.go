@@ -136,6 +136,7 @@ func TestRedirects(t *testing.T) {
 		"a missing proxy refuses":                 refusesWithoutProxy,
 		"ICMP errors reach the proxy":             redirectsErrors,
 		"the proxy's answers get the frontend":    proxiesServices,
+		"both legs know the called address":       proxiesCalledAddresses,
 		"a flow outlives its name but no rule":    followsNames,
 		"the names of one pod":                    followsNamesOfOnePod,
 	} {

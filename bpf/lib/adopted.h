@@ -1,18 +1,14 @@
 /* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
-/* Chained mode: flows that kube-proxy translates, or that are older than the programs.
+/* Flows that kube-proxy translates, or in chained mode that are older than the programs.
  *
  * The packets of a translated flow show the frontend, or a masqueraded client. Netfilter chooses
- * after the pod's hook, so audit judges a presumed backend. At adoption and before enforcement the
+ * after the pod's hook, so policy judges a presumed backend: in chained audit, and for a flow that is
+ * older than its exposed frontend. In chained mode, at adoption and before enforcement, the
  * agent writes the entries anew, with no time of opening, and records the real ends, by which policy
  * then judges. Only weir_backups has these records; see internal/chained/svcflows.
  */
 #pragma once
-#include "audit.h"
-#include "flows.h"
-#include "judgement.h"
-#include "runs.h"
-
-OUT_OF_LINE int stops_hairpin(const struct packet *p, __u32 slot, __u32 direction);
+#include "called.h"
 
 static __always_inline void set_ends(struct packet *p, const struct lb_addr *source, const struct lb_addr *destination)
 {
@@ -20,16 +16,6 @@ static __always_inline void set_ends(struct packet *p, const struct lb_addr *sou
 	copy_address(p->daddr, destination->addr);
 	p->sport = source->port;
 	p->dport = destination->port;
-}
-
-/* The client and the server of the packet's flow, as its key has them. ends must be zeroed. */
-OUT_OF_LINE int read_key_ends(struct lb_flow_key *ends, const struct packet *p, const union ct_key *key, const struct judgement *j)
-{
-	if (!ends || !p || !key || !j)
-		return 0;
-	key_end(&ends->client, key, p->family, j->side ^ p->reply);
-	key_end(&ends->peer, key, p->family, j->side ^ p->reply ^ 1);
-	return 0;
 }
 
 OUT_OF_LINE int show_ends(struct packet *p, const struct lb_addr *client, const struct lb_addr *server)
@@ -43,13 +29,13 @@ OUT_OF_LINE int show_ends(struct packet *p, const struct lb_addr *client, const 
 	return 0;
 }
 
-/* Undoes show_real_ends, and returns result. A denied packet keeps its real ends, because its
+/* Undoes show_presumed or show_recorded, and returns result. A denied packet keeps its real ends, because its
  * event must name those that a rule has to allow. Only the row of a proxied flow needs the others. */
 OUT_OF_LINE int show_key_ends(struct packet *p, const union ct_key *key, const struct judgement *j, int result)
 {
 	struct lb_flow_key seen = {};
 
-	if (!p || !p->translated)
+	if (!p || !(p->lb & LB_REPLACED))
 		return result;
 #ifdef ENABLE_L7
 	if (result < 0 && p->leg == LEG_DIRECT)
@@ -64,12 +50,52 @@ OUT_OF_LINE int show_key_ends(struct packet *p, const union ct_key *key, const s
 	return result;
 }
 
+#ifdef CHAINED
+#define leaves_cluster_ips(pod) ((pod)->settings & CONFIG_AUDIT)
+#else
+#define leaves_cluster_ips(pod) false
+#endif
+
+enum presumption { NO_FRONTEND, PRESUMED, NO_BACKEND };
+
+/* Puts the backend that the programs would choose into p, if they leave the flow to kube-proxy. */
+OUT_OF_LINE int show_presumed(struct packet *p, const union ct_key *key, const struct judgement *j)
+{
+	struct lb_choice c = {};
+
+	if (!p || !key || !j || !j->initiator.endpoint || j->responder.endpoint)
+		return NO_FRONTEND;
+	read_key_ends(&c.key, p, key, j);
+	if (((p->lb & (LB_REQUEST | LB_RECORDED)) || !find_exposed(&c.key.peer, &c.service)) &&
+	    !(leaves_cluster_ips(&j->initiator) && find_listed(&c.key.peer, 0, &c.service)))
+		return NO_FRONTEND;
+#ifdef CHAINED
+	p->presumed = EVENT_SERVICE | EVENT_PRESUMED | (c.service.count > 1 ? EVENT_SEVERAL : 0);
+#endif
+	if (load_backend(&c, first_choice(&c)))
+		return NO_BACKEND;
+	p->lb |= LB_REPLACED;
+	show_ends(p, &c.key.client, &c.backend);
+	return PRESUMED;
+}
+
+#ifndef CHAINED
+/* judge, by the ends of show_presumed. e is NULL for a new flow. */
+static __always_inline int judge_real_ends(struct __sk_buff *skb, struct packet *p, const union ct_key *key,
+					   const struct ct_entry *e, struct judgement *j)
+{
+	show_presumed(p, key, j);
+	return show_key_ends(p, key, j, judge(skb, p, key, e, j));
+}
+#else
+OUT_OF_LINE int stops_hairpin(const struct packet *p, __u32 slot, __u32 direction);
+
 /* Whether a pod reaches itself, and may do so; see hairpin.h. */
 OUT_OF_LINE int is_allowed_hairpin(struct packet *p, const struct judgement *j)
 {
 	__u32 slot;
 
-	if (!p || !j || !p->translated || addresses_differ(p->saddr, p->daddr))
+	if (!p || !j || !(p->lb & LB_REPLACED) || addresses_differ(p->saddr, p->daddr))
 		return false;
 	slot = j->initiator.endpoint ? j->initiator.word : j->responder.word;
 	identify(p);
@@ -84,35 +110,36 @@ static __always_inline bool is_enforced(const struct side *s)
 #define UNJUDGED 1
 #define UNSERVED 2
 
-/* Puts the recorded ends of a flow into p, or else the backend that enforcement would choose for an
- * audited pod. Returns 0 if p is to be judged, UNJUDGED, UNSERVED or a negative drop reason. */
-OUT_OF_LINE int show_real_ends(struct packet *p, const union ct_key *key, const struct ct_entry *e, const struct judgement *j)
+/* Puts the recorded ends of a flow into p. Returns false if it has none. */
+OUT_OF_LINE int show_recorded(struct packet *p, const union ct_key *key, const struct judgement *j)
 {
-	struct lb_choice c = { .key.kind = LB_ADOPTED };
-	const struct lb_service *service = NULL;
+	struct lb_flow_key seen = { .kind = LB_ADOPTED };
 	const struct lb_flow_key *real;
 
-	if (!p || !key || !j)
-		return -DROP_POLICY;
+	read_key_ends(&seen, p, key, j);
+	real = find_backup(&seen, 0);
+	if (!p || !real)
+		return false;
+	p->lb |= LB_REPLACED;
+	return !show_ends(p, &real->client, &real->peer);
+}
+
+/* Puts the recorded ends of a flow into p, or else a presumed backend. Returns 0 if p is to be judged,
+ * UNJUDGED, UNSERVED or a negative drop reason. */
+static __always_inline int show_real_ends(struct packet *p, const union ct_key *key, const struct ct_entry *e, const struct judgement *j)
+{
+	int found;
+
 	if (e ? e->flags & CT_EXEMPT : p->exempt)
 		return UNJUDGED;
-	read_key_ends(&c.key, p, key, j);
-	if (e && !e->opened && (real = find_backup(&c.key, 0))) {
-		p->translated = true;
-		return show_ends(p, &real->client, &real->peer);
-	}
-	if ((j->initiator.settings & CONFIG_AUDIT) && !j->responder.endpoint)
-		service = bpf_map_lookup_elem(&weir_services, &c.key.peer);
-	if (!service && e && (e->flags & CT_PRESUMED)) /* its backend is unknown, and must not count as the world */
-		return is_enforced(&j->initiator) ? -DROP_POLICY : UNJUDGED;
-	if (!service)
+	if (e && !e->opened && show_recorded(p, key, j))
 		return 0;
-	c.service = *service;
-	p->presumed = EVENT_SERVICE | EVENT_PRESUMED | (c.service.count > 1 ? EVENT_SEVERAL : 0);
-	if (load_backend(&c, first_choice(&c)))
+	found = show_presumed(p, key, j);
+	if (found == NO_FRONTEND && e && (e->flags & CT_PRESUMED)) /* its backend is unknown, and must not count as the world */
+		return is_enforced(&j->initiator) ? -DROP_POLICY : UNJUDGED;
+	if (found == NO_BACKEND && !is_enforced(&j->initiator))
 		return e ? UNJUDGED : UNSERVED;
-	p->translated = true;
-	return show_ends(p, &c.key.client, &c.backend);
+	return 0;
 }
 
 /* judge, by the ends of show_real_ends. e is NULL for a new flow. */
@@ -129,7 +156,7 @@ static __always_inline int judge_real_ends(struct __sk_buff *skb, struct packet 
 	}
 	if (err)
 		return err < 0 ? err : 0;
-	return show_key_ends(p, key, j, is_allowed_hairpin(p, j) ? 0 : judge(skb, p, j));
+	return show_key_ends(p, key, j, is_allowed_hairpin(p, j) ? 0 : judge(skb, p, key, e, j));
 }
 
 /* Whether a segment without an entry passes and gets none, because it does not tell who opened its
@@ -144,3 +171,4 @@ OUT_OF_LINE int awaits_import(const struct packet *p, const struct judgement *j)
 #endif
 	return !is_enforced(&j->initiator) && !is_enforced(&j->responder);
 }
+#endif

@@ -18,7 +18,7 @@ OUT_OF_LINE int load_affinity(struct lb_choice *c)
 {
 	const struct lb_flow *last = c ? lb_find(&c->key, LB_AFFINITY) : NULL;
 
-	if (!last || now_seconds() > last->used + c->service.affinity)
+	if (!last || now_seconds() > last->used + affinity_of(&c->service))
 		return false;
 	c->backend = last->to;
 	return true;
@@ -47,5 +47,5 @@ OUT_OF_LINE int choose_backend(struct lb_choice *c)
 {
 	if (!c || !c->service.count)
 		return -DROP_NO_SERVICE_BACKEND;
-	return load_backend(c, c->service.affinity ? with_affinity(c, first_choice(c)) : first_choice(c));
+	return load_backend(c, affinity_of(&c->service) ? with_affinity(c, first_choice(c)) : first_choice(c));
 }

@@ -3,17 +3,13 @@
  * flows that have none or whose policy moved on.
  */
 #pragma once
+#include "adopted.h"
 #include "clock.h"
 #include "flows.h"
 #include "judgement.h"
 #include "origin.h"
 #ifdef ENABLE_L7
 #include "legs.h"
-#endif
-#ifdef CHAINED
-#include "adopted.h"
-#else
-#define judge_real_ends(skb, p, key, e, j) judge(skb, p, j)
 #endif
 
 _Static_assert(CT_CLOSING_RESP == CT_CLOSING_INIT << 1 && CT_ESTABLISHED >= TCP_SYN, "account computes with these bits");
@@ -245,6 +241,7 @@ OUT_OF_LINE int judge_again(struct __sk_buff *skb, struct packet *p, union ct_ke
 	if (!p || !key || !known || !j)
 		return -DROP_CT_CREATE;
 	e = *known;
+	in_memory(&e); /* or clang keeps copies, for which the stack has no room */
 	egress = current_revision(&j->initiator);
 	ingress = current_revision(&j->responder);
 	j->known = true;
@@ -259,6 +256,7 @@ OUT_OF_LINE int judge_again(struct __sk_buff *skb, struct packet *p, union ct_ke
 #ifdef ENABLE_L7
 	p->named = e.named;
 #endif
+	p->lb |= (e.flags & CT_SERVICE) / (CT_SERVICE / LB_RECORDED);
 	err = judge_real_ends(skb, p, key, &e, j);
 	if (err) {
 		bool renew = !p->quoted && !p->reply && e.expires < j->now + TIMEOUT_OTHER / 2;

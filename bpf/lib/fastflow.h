@@ -151,12 +151,13 @@ static __always_inline bool ride_out(const void *frame, const __u8 family, const
 {
 	const struct ct_entry *e = f->entry;
 	__u64 reply = is_fast_reply(f);
+	bool settled = protocol == IPPROTO_TCP || reply || (e->flags & (CT_SEEN_REPLY | CT_PRESUMED)) == CT_SEEN_REPLY; /* see stays_direct */
 
 	f->stack = e->flags & CT_STACK;
 	if (e->endpoint[reply ^ 1] || revision_of(e, reply ^ 1) || !holds_for_sender(f, reply) || (e->flags & CT_SERVICE) != service ||
 	    (protocol != IPPROTO_TCP && !f->stack) || (!reply && (e->flags & CT_OUTSIDE)) || is_multicast(daddr, family) ||
 	    (f->stack && lookup_endpoint(daddr, family)) || /* no local pod has a neighbour's address */
-	    (service ? reply : !is_left_to_kube_proxy(e, protocol) && is_for_service(frame, family, protocol)))
+	    (service ? reply : !is_left_to_kube_proxy(e, protocol) && is_for_service(frame, family, protocol, !settled)))
 		return false;
 	fast_account(frame, family, protocol, f, reply);
 	return true;

@@ -98,7 +98,7 @@ static __always_inline bool fast_open(struct __sk_buff *skb, const void *frame, 
 		if (!is_fast_peer(f->to, t.daddr, family) || !identify_local(f->to, &t.dst_identity, &t.dst_prefix_identity))
 			return false;
 	} else {
-		if (peer || (!backend && is_for_service(frame, family, IPPROTO_TCP)))
+		if (peer || (!backend && is_for_service(frame, family, IPPROTO_TCP, true)))
 			return false;
 #ifdef ENABLE_L7
 		if (names_of(t.daddr, family, f->own, handed_endpoint(skb), f->now))

@@ -197,6 +197,21 @@ static __always_inline const struct ct_entry *find_flow_backup(const union ct_ke
 	return find_backup(&at, now);
 }
 
+/* Deletes the entry under a key of flow_backup_key, also from a former table and the backups, from which it would come back. */
+static __always_inline int delete_flow(const struct backup_key *at)
+{
+	const __u8 family = at->kind == BACKUP_CT4 ? FAMILY_V4 : FAMILY_V6;
+	void *table = resized_table(family);
+
+	delete_backup(at);
+	if (table)
+		bpf_map_delete_elem(table, at);
+	table = former_table(family);
+	if (table)
+		bpf_map_delete_elem(table, at);
+	return family == FAMILY_V4 ? bpf_map_delete_elem(&weir_ct4, at) : bpf_map_delete_elem(&weir_ct6, at);
+}
+
 /* Puts an evicted entry back. Returns whether the flow has a backup. */
 OUT_OF_LINE int restore_flow(const union ct_key *key, __u32 family, __u32 now)
 {

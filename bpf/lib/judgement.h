@@ -22,13 +22,12 @@ struct judgement {
 	__u32 ingress_rule;
 };
 
-/* Judges one direction. A packet that may pass is told of, unless the flow is
+/* Acts on the result of judge_direction. A packet that may pass is told of, unless the flow is
  * known and its rule the same as before, or the endpoint is quiet and allows it.
  * Returns 0 or the drop reason. */
-static __always_inline int judge_side(struct __sk_buff *skb, struct packet *p, const struct side *side, __u32 direction,
-				      bool known, __u32 known_rule)
+static __always_inline int conclude(struct __sk_buff *skb, struct packet *p, const struct side *side, int reason, bool known,
+				    __u32 known_rule)
 {
-	int reason = judge_direction(p, side->word, side->endpoint, direction);
 	__u32 type = EVENT_VERDICT, told = 0;
 
 	if (reason) {
@@ -49,36 +48,69 @@ static __always_inline int judge_side(struct __sk_buff *skb, struct packet *p, c
 	return 0;
 }
 
-/* Judges the flow of packet p: egress by the initiator's policy, ingress by the
- * responder's, as far as they are local and stale. Every direction of a new
- * flow gives an event of its own; the first one that is denied gives a drop
- * event, for which p is left as that judgement found it. A known flow is told
- * of only if its rule changed. Returns 0 or a negative drop reason. */
-OUT_OF_LINE int judge(struct __sk_buff *skb, struct packet *p, struct judgement *j)
+static __always_inline int judge_side(struct __sk_buff *skb, struct packet *p, const struct side *side, __u32 direction,
+				      bool known, __u32 known_rule)
 {
-	__u32 rule = 0, revision = 0;
-	int denied = 0, reason;
+	return conclude(skb, p, side, judge_direction(p, side->word, side->endpoint, direction), known, known_rule);
+}
+
+/* The first step of a judgement: identifies both ends, and asks the initiator's policy if that is
+ * local and stale. Returns 0 or the drop reason. */
+OUT_OF_LINE int ask_egress(struct packet *p, struct judgement *j)
+{
+	if (!p || !j)
+		return DROP_POLICY;
+	/* Revisions were read by the caller; addresses are looked up after that. */
+	identify(p);
+	if (!j->initiator.endpoint)
+		j->egress_stale = false;
+#ifdef ENABLE_L7
+	if (p->leg == LEG_CLIENT) /* its row needs the sets of both ends */
+		j->ingress_stale = true;
+	if (j->initiator.endpoint) {
+		j->egress_stale |= p->leg == LEG_CLIENT || p->named; /* the names may be those of a called address */
+		name_responder(p, &j->initiator);
+	}
+#endif
+	return j->egress_stale ? judge_direction(p, j->initiator.word, j->initiator.endpoint, DIR_EGRESS) : 0;
+}
+
+/* judge_side for the responder. Its event has the responder's own identities, even if egress was judged
+ * by those of a called address; p keeps the latter. */
+static __always_inline int judge_ingress(struct __sk_buff *skb, struct packet *p, const struct judgement *j, bool known)
+{
+	__u32 judged = p->reply ? p->src_identity : p->dst_identity;
+	int reason;
+
+	if ((p->lb & (LB_REQUEST | LB_RECORDED)) && !j->egress_stale)
+		identify(p);
+	reason = judge_side(skb, p, &j->responder, DIR_INGRESS, known, j->ingress_rule);
+	if (!reason)
+		*(p->reply ? &p->src_identity : &p->dst_identity) = judged;
+	return reason;
+}
+
+/* The last step: acts on the result of ask_egress, and judges ingress by the responder's policy, if that is
+ * local and stale. Every direction of a new flow gives an event of its own; the first one that is denied
+ * gives a drop event, for which p is left as that judgement found it. A known flow is told of only if its
+ * rule changed. Returns 0 or a negative drop reason. */
+OUT_OF_LINE int judge_rest(struct __sk_buff *skb, struct packet *p, struct judgement *j, int denied)
+{
+	__u32 rule, revision;
+	int reason;
 
 	if (!p || !j)
 		return -DROP_POLICY;
-	/* Revisions were read by the caller; addresses are looked up after that. */
-	identify(p);
-#ifdef ENABLE_L7
-	if (j->initiator.endpoint)
-		name_responder(p, &j->initiator);
-	if (p->leg == LEG_CLIENT) /* its row needs the sets of both ends */
-		j->egress_stale = j->ingress_stale = true;
-#endif
-	if (j->initiator.endpoint && j->egress_stale) {
-		denied = judge_side(skb, p, &j->initiator, DIR_EGRESS, j->known, j->egress_rule);
-		rule = p->rule;
-		revision = p->revision;
+	rule = p->rule;
+	revision = p->revision;
+	if (j->egress_stale) {
+		denied = conclude(skb, p, &j->initiator, denied, j->known, j->egress_rule);
 		j->egress_rule = rule;
 		if (denied && j->known)
 			return -denied;
 	}
 	if (j->responder.endpoint && j->ingress_stale) {
-		reason = judge_side(skb, p, &j->responder, DIR_INGRESS, !denied && j->known, j->ingress_rule);
+		reason = judge_ingress(skb, p, j, !denied && j->known);
 		if (reason && !denied)
 			return -reason;
 		if (reason)

@@ -16,8 +16,8 @@
 #include "kubeproxy.h"
 #endif
 
-/* Whether a plain frame goes to a frontend. */
-static __always_inline bool is_for_service(const void *frame, const __u8 family, const __u8 protocol)
+/* Whether a plain frame goes to a frontend. Exposed ones count only if the caller asks for them. */
+static __always_inline bool is_for_service(const void *frame, const __u8 family, const __u8 protocol, bool exposed)
 {
 	if (likely(!lb_table()))
 		return false;
@@ -25,7 +25,7 @@ static __always_inline bool is_for_service(const void *frame, const __u8 family,
 
 	for (int i = 0; i < address_words(family); i++)
 		key.addr[i] = plain_daddr(frame, family)[i];
-	return bpf_map_lookup_elem(&weir_services, &key);
+	return bpf_map_lookup_elem(&weir_services, &key) || (exposed && find_exposed(&key, NULL));
 }
 
 /* The source that a pod sees when it is its own backend: 169.254.42.1 or fd57:6569:72::1.
@@ -52,6 +52,11 @@ static __always_inline void aim_at(struct packet *p, const __be32 *backend)
 		p->lb |= LB_HAIRPIN;
 }
 
+static __always_inline bool is_direct(int flags)
+{
+	return flags >= 0 && !is_translated(flags);
+}
+
 /* The translation of a flow whose destination is no frontend: a direct flow that has moved, or a
  * TCP connection that outlives its frontend. The record alone may be that of an earlier flow. */
 static __always_inline const struct lb_flow *find_without_frontend(struct lb_flow_key *key)
@@ -59,7 +64,7 @@ static __always_inline const struct lb_flow *find_without_frontend(struct lb_flo
 	int direct = flow_flags(&key->client, &key->peer);
 	const struct lb_flow *flow;
 
-	if (direct >= 0 && !is_translated(direct))
+	if (is_direct(direct))
 		return NULL;
 	flow = lb_find(key, LB_FORWARD);
 	if (!flow || (!same_end(&flow->to, &key->peer) && (direct >= 0 || key->client.protocol != IPPROTO_TCP)))
@@ -78,9 +83,39 @@ static __always_inline int follow_record(struct packet *p, const struct lb_addr 
 	return 0;
 }
 
+/* Whether a packet to an exposed frontend belongs to a direct flow with these flow_flags, which stays direct: it is
+ * older than the frontend and kube-proxy translates it, or a node has opened it from the number of a node port. */
+static __always_inline bool stays_direct(const struct packet *p, int flags)
+{
+	if (!is_direct(flags))
+		return false;
+	if (p->protocol == IPPROTO_TCP)
+		return continues_flow(p);
+	return (flags & (CT_SEEN_REPLY | FLOW_INBOUND)) && !(flags & CT_PRESUMED);
+}
+
+/* Ends the direct flow between two ends, or the packets of the translated flow that follows it would stay direct. */
+OUT_OF_LINE int forget_direct(const struct lb_addr *a, const struct lb_addr *b)
+{
+	struct backup_key key __attribute__((aligned(8))) = {};
+
+	if (!a || !b)
+		return 0;
+	if (a->family == FAMILY_V4)
+		make_key((void *)&key, FAMILY_V4, a->addr, b->addr, a->port, b->port, a->protocol);
+	else
+		make_key((void *)&key, FAMILY_V6, a->addr, b->addr, a->port, b->port, a->protocol);
+	key.kind = backup_kind_of(a->family);
+	delete_flow(&key);
+#ifdef ENABLE_L7
+	set_key_leg((void *)&key, a->family, LEG_CLIENT);
+	delete_flow(&key);
+#endif
+	return 0;
+}
+
 OUT_OF_LINE int select_for_packet(struct packet *p)
 {
-	const struct lb_service *service;
 	const struct lb_flow *flow;
 	struct lb_choice c = {};
 	int err;
@@ -88,13 +123,14 @@ OUT_OF_LINE int select_for_packet(struct packet *p)
 	if (!p)
 		return -DROP_INVALID_PACKET;
 	fill_end(&c.key.peer, p->daddr, p->dport, p->protocol, p->family);
-	service = bpf_map_lookup_elem(&weir_services, &c.key.peer);
 	fill_end(&c.key.client, p->saddr, p->sport, p->protocol, p->family);
-	if (!service) {
+	if (find_exposed(&c.key.peer, &c.service)) {
+		if (stays_direct(p, flow_flags(&c.key.client, &c.key.peer)))
+			return 0;
+	} else if (!find_listed(&c.key.peer, 0, &c.service)) {
 		flow = is_syn(p->tcp_flags) ? NULL : find_without_frontend(&c.key);
 		return flow ? follow_record(p, &flow->to, flow->used) : 0;
 	}
-	c.service = *service;
 	flow = lb_find(&c.key, LB_FORWARD);
 	if (flow) {
 		__be16 moved = flow->used;
@@ -113,7 +149,9 @@ OUT_OF_LINE int select_for_packet(struct packet *p)
 	if (leave_to_kube_proxy(&c, p->owner))
 		return 0;
 #endif
-	err = choose_backend(&c);
+	if ((c.service.affinity & LISTED_EXPOSED) && is_direct(flow_flags(&c.key.client, &c.key.peer)))
+		forget_direct(&c.key.client, &c.key.peer);
+	err = check_source_ranges(&c) ?: choose_backend(&c);
 	p->lb = LB_REQUEST | LB_CHOSEN;
 	return err ?: follow_record(p, &c.backend, 0);
 }
@@ -172,7 +210,7 @@ OUT_OF_LINE int select_for_error(struct __sk_buff *skb, struct packet *p)
 
 	if (!p || quote < 0 || addresses_differ(key.client.addr, p->saddr) || addresses_differ(key.peer.addr, p->daddr))
 		return 0;
-	flow = bpf_map_lookup_elem(&weir_services, &key.peer) ? lb_find(&key, LB_FORWARD) : find_without_frontend(&key);
+	flow = find_listed(&key.peer, 0, NULL) || find_exposed(&key.peer, NULL) ? lb_find(&key, LB_FORWARD) : find_without_frontend(&key);
 	if (!flow)
 		return 0;
 	key.peer = flow->to;

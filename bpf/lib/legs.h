@@ -78,22 +78,14 @@ OUT_OF_LINE int row_is_stale(const struct packet *p, const struct ct_entry *e)
 	       (may_switch(p) && !(row->sets[0][0] | row->sets[1][0]));
 }
 
-/* Deletes an entry, also from a former table and the backups, from which it would come back. */
 OUT_OF_LINE int forget_flow(const union ct_key *key, __u32 family)
 {
-	void *table = resized_table(family);
 	struct backup_key at = {};
 
 	if (!key)
 		return 0;
 	flow_backup_key(&at, key, family);
-	delete_backup(&at);
-	if (table)
-		bpf_map_delete_elem(table, key);
-	table = former_table(family);
-	if (table)
-		bpf_map_delete_elem(table, key);
-	return family == FAMILY_V4 ? bpf_map_delete_elem(&weir_ct4, &key->v4) : bpf_map_delete_elem(&weir_ct6, &key->v6);
+	return delete_flow(&at);
 }
 
 /* Whether the first packet of a direct flow may be a server's answer to the proxy, after both

@@ -66,11 +66,14 @@ static __always_inline void fill_event(struct event *e, struct __sk_buff *skb, c
 	e->ifindex = skb->ifindex;
 	e->version = EVENT_VERSION;
 	e->flags = (p->lb & LB_REQUEST) * (EVENT_SERVICE / LB_REQUEST);
-	e->flags |= (p->reply & is_equal(type, EVENT_DROP)) * EVENT_REPLY;
-	e->flags |= is_equal(p->protocol | (p->tcp_flags & TCP_SYN) << 8, IPPROTO_TCP) * EVENT_MIDSTREAM;
 #ifdef CHAINED
 	e->flags |= p->presumed;
+#else
+	e->flags |= opaque(p->lb / LB_REPLACED & 1) * (EVENT_SERVICE | EVENT_PRESUMED);
 #endif
+	e->flags &= opaque(p->lb / LB_AS_CALLED) - 1; /* its destination is no backend */
+	e->flags |= (p->reply & is_equal(type, EVENT_DROP)) * EVENT_REPLY;
+	e->flags |= is_equal(p->protocol | (p->tcp_flags & TCP_SYN) << 8, IPPROTO_TCP) * EVENT_MIDSTREAM;
 	e->l7 = 0;
 #ifdef ENABLE_L7
 	if (!reason)

@@ -50,7 +50,6 @@ struct packet {
 #endif
 #ifdef CHAINED
 	__u8 counted;    /* the sender's hook has counted it in its flow */
-	__u8 translated; /* it is judged by other ends than its own; see adopted.h */
 	__u8 presumed;   /* the flags EVENT_* of a flow that kube-proxy translates, or 0 */
 	__u8 exempt;     /* 1: a new flow gets CT_EXEMPT */
 #endif
@@ -75,6 +74,11 @@ struct packet {
 #define LB_CHOSEN  (1u << 1) /* the backend was chosen for this packet */
 #define LB_REPLY   (1u << 2) /* it goes to the client */
 #define LB_HAIRPIN (1u << 3) /* client and backend are the same pod */
+/* For its judgement; see called.h. */
+#define LB_RECORDED  (1u << 4) /* its flow has CT_SERVICE */
+#define LB_REPLACED  (1u << 5) /* it is judged by other ends than its own; see adopted.h */
+#define LB_NO_RULE   (1u << 6) /* the last question was denied by the default */
+#define LB_AS_CALLED (1u << 7) /* the responder is the address that the client has called */
 
 /* Chained mode: a node sends the clients that it masquerades with at most this TTL; see types.ForwardedTTL. */
 #define FORWARDED_TTL 40

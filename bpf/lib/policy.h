@@ -105,6 +105,7 @@ OUT_OF_LINE int judge_direction(struct packet *p, __u64 word, __u32 endpoint, __
 	p->endpoint = endpoint;
 	p->revision = word >> 32;
 	p->rule = 0;
+	p->lb &= ~LB_NO_RULE;
 	if (unlikely(is_closed(identity, prefix_identity)))
 		return DROP_PREFIX_CLOSED;
 	if (!slot)
@@ -133,7 +134,7 @@ OUT_OF_LINE int judge_direction(struct packet *p, __u64 word, __u32 endpoint, __
 #ifdef ENABLE_L7
 		if (entry->l7) {
 #ifdef CHAINED
-			if (!wants_proxy(p, endpoint))
+			if (!wants_proxy(p, p->endpoint))
 				return 0;
 #endif
 			p->sets[direction & 1][0] = bpf_ntohs(entry->l7);
@@ -141,9 +142,11 @@ OUT_OF_LINE int judge_direction(struct packet *p, __u64 word, __u32 endpoint, __
 			return 0;
 		}
 #endif
+		if (((entry->order >> 32) & 0xff) == POLICY_CLASS_DEFAULT)
+			p->lb |= LB_NO_RULE;
 		if (is_unknown_pod(identity))
 			return DROP_IDENTITY_UNKNOWN;
-		return ((entry->order >> 32) & 0xff) == POLICY_CLASS_DEFAULT ? DROP_POLICY : DROP_POLICY_DENY;
+		return p->lb & LB_NO_RULE ? DROP_POLICY : DROP_POLICY_DENY;
 	}
 	return DROP_POLICY;
 }

@@ -16,10 +16,28 @@ struct lb_choice {
 	struct lb_addr backend;
 };
 
+/* The key under which a frontend is listed, by the LISTED_* flags of its entry. It has no jumps. */
+static __always_inline void list_as(struct lb_addr *key, const struct lb_addr *frontend, __u32 listed)
+{
+	__u32 keep = opaque(listed / LISTED_NODE_PORT & 1) - 1;
+
+	for (int i = 0; i < 4; i++)
+		key->addr[i] = frontend->addr[i] & keep;
+	key->port = frontend->port;
+	key->protocol = frontend->protocol ^ listed >> 24;
+	key->family = frontend->family;
+}
+
+static __always_inline __u32 affinity_of(const struct lb_service *service)
+{
+	return service->affinity & AFFINITY_SECONDS;
+}
+
 static __always_inline const struct lb_addr *backend_at(const struct lb_choice *c, __u32 index)
 {
-	struct lb_backend_key key = { c->service.run, index, c->key.peer };
+	struct lb_backend_key key = { .run = c->service.run, .index = index };
 
+	list_as(&key.frontend, &c->key.peer, c->service.affinity);
 	return bpf_map_lookup_elem(&weir_backends, &key);
 }
 
@@ -62,9 +80,9 @@ OUT_OF_LINE int compare_backend(const struct lb_choice *c, __u32 index)
 	return bpf_ntohs(c->backend.port) - bpf_ntohs(b->port);
 }
 
-/* The index of c->backend; -1: the frontend does not have it any more. The binary search does
+/* The index of the last backend that does not sort after c->backend, or else 0. The binary search does
  * not branch on a comparison, because the verifier would follow each combination. */
-OUT_OF_LINE int backend_index(const struct lb_choice *c)
+OUT_OF_LINE int last_not_above(const struct lb_choice *c)
 {
 	__u32 index = 0, left = c ? c->service.count : 0;
 
@@ -75,7 +93,15 @@ OUT_OF_LINE int backend_index(const struct lb_choice *c)
 		index += half & (opaque((__u32)compare_backend(c, index + half) >> 31) - 1);
 		left -= half;
 	}
-	return compare_backend(c, index) ? -1 : (int)index;
+	return index;
+}
+
+/* The index of c->backend; -1: the frontend does not have it any more. */
+static __always_inline int backend_index(const struct lb_choice *c)
+{
+	int index = last_not_above(c);
+
+	return compare_backend(c, index) ? -1 : index;
 }
 
 /* A UDP frontend lists its terminating backends under this protocol; see pkg/maps/lbmap. */
@@ -85,12 +111,14 @@ OUT_OF_LINE int backend_index(const struct lb_choice *c)
 OUT_OF_LINE int is_draining(struct lb_choice *c)
 {
 	const struct lb_service *draining;
+	struct lb_addr key;
 	int index = -1;
 
 	if (!c || c->key.peer.protocol != IPPROTO_UDP)
 		return false;
 	c->key.peer.protocol = PROTOCOL_DRAINING;
-	draining = bpf_map_lookup_elem(&weir_services, &c->key.peer);
+	list_as(&key, &c->key.peer, c->service.affinity);
+	draining = bpf_map_lookup_elem(&weir_services, &key);
 	if (draining) {
 		__u64 run = c->service.run;
 		__u32 count = c->service.count;

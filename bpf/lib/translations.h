@@ -4,6 +4,7 @@
 #include "backup.h"
 #include "clock.h"
 #include "drop_reasons.h"
+#include "exposed.h"
 
 /* The table of translations; NULL while the node has no Services. */
 static __always_inline void *lb_table(void)
@@ -67,10 +68,14 @@ static __always_inline int lb_store(struct lb_flow_key *key, const enum lb_kind 
  * the flow's accounts; both are overwritten. */
 static __always_inline int back_up_affinity(struct lb_flow_key *key, struct backup *b)
 {
-	const struct lb_service *service = bpf_map_lookup_elem(&weir_services, &key->peer);
+	struct lb_service *service = (void *)b->value;
 	const struct lb_flow *last;
+	__u32 affinity;
 
-	if (!service || !service->affinity)
+	if (!find_exposed(&key->peer, service) && !find_listed(&key->peer, 0, service))
+		return 0;
+	affinity = affinity_of(service);
+	if (!affinity)
 		return 0;
 	key->client.port = 0;
 	key->kind = LB_AFFINITY;
@@ -80,7 +85,7 @@ static __always_inline int back_up_affinity(struct lb_flow_key *key, struct back
 	__builtin_memcpy(b->value, last, sizeof(*last));
 	b->client = key->client;
 	b->server = last->to;
-	b->expires = last->used + service->affinity + 1;
+	b->expires = last->used + affinity + 1;
 	for (int i = 0; i < 2; i++)
 		b->account[i] |= 2 * POOL_OTHER * BACKUP_ACCOUNTS;
 	return set_backup((void *)key, b, true);

@@ -23,6 +23,7 @@ const ForwardingAnnotation = "service.cilium.io/forwarding-mode"
 // exposureOf reads the fields for outside clients; nil: the Service has none.
 func exposureOf(d k8s.Document, v *corev1.Service) (_ *workload.Exposure, err error) {
 	spec, e := &v.Spec, &workload.Exposure{ForwardingMode: v.Annotations[ForwardingAnnotation]}
+	e.SourceRangesPolicy = v.Annotations[workload.SourceRangesAnnotation]
 	balanced := spec.Type == corev1.ServiceTypeLoadBalancer
 	if !hasNodePorts(spec) && len(spec.ExternalIPs) == 0 {
 		return nil, nil

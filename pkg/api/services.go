@@ -62,10 +62,8 @@ func (h *Handlers) serviceModel(s loadbalancer.Service) gen.Service {
 	for _, a := range s.Announcements {
 		out.Announcements = append(out.Announcements, gen.ServiceAnnouncement{Address: a.Addr.String(), Withheld: h.src.Withheld(a.Addr)})
 	}
-	if s.Exposure != nil {
-		for _, p := range s.Exposure.SourceRanges {
-			out.SourceRanges = append(out.SourceRanges, p.String())
-		}
+	for _, p := range s.SourceRanges {
+		out.SourceRanges = append(out.SourceRanges, p.String())
 	}
 	return out
 }

@@ -67,7 +67,15 @@ func (p *planner) winner(rivals []wish) wish {
 
 // grantWish adds a frontend to s, which is a copy of the plan that wishes for it, or the reason against it.
 func (p *planner) grantWish(s *Service, w, winner wish) {
-	switch at := w.Frontend.Frontend; {
+	at := w.Frontend.Frontend
+	wins := winner.of == w.of && winner.Kind == w.Kind
+	anyNode := at == at.AtAnyNode()
+
+	switch {
+	case !p.Full || anyNode: // whoever serves the outside clients reports a conflict
+		if wins && !(p.Full && p.isTunnel(at.Proto, at.Addr.Port())) {
+			s.expose(w.Frontend)
+		}
 	case p.nodeAt.has(at.Addr.Addr()) && p.isTunnel(at.Proto, at.Addr.Port()):
 		s.refusef("%s is refused: it is the port of the tunnel", at)
 	case w.Kind == ExternalIP && p.apiServer[at]: // the agent could never learn that the Service is gone
@@ -76,8 +84,23 @@ func (p *planner) grantWish(s *Service, w, winner wish) {
 		s.Problemf("%s is refused: it belongs to %s", at, winner.of.Key())
 	case winner.of != w.of:
 		s.refusef("%s is refused: it belongs to %s", at, winner.of.Key())
-	case winner.Kind == w.Kind && !slices.ContainsFunc(s.Frontends, func(f Frontend) bool { return f.Frontend == at }):
+	case wins && !hasFrontend(s.Frontends, at):
 		s.Frontends = append(s.Frontends, w.Frontend)
+		if w.Kind == LoadBalancer || w.Kind == ExternalIP {
+			s.expose(w.Frontend)
+		}
+	}
+}
+
+func hasFrontend(list []Frontend, at workload.Frontend) bool {
+	return slices.ContainsFunc(list, func(f Frontend) bool { return f.Frontend == at })
+}
+
+// expose gives a frontend to the pods. The source ranges hold for them as for outside clients.
+func (s *Service) expose(f Frontend) {
+	if !hasFrontend(s.Exposed, f.Frontend) {
+		f.Clients, f.Outside = f.Outside.Clients, nil
+		s.Exposed = append(s.Exposed, f)
 	}
 }
 
@@ -126,15 +149,22 @@ func (p *planner) nodePorts(w wish, own nodeAddresses, port uint16) []wish {
 		"or ask an administrator for the setting nodeport-ignore-source-ranges"
 	switch e := s.Exposure; {
 	case len(e.SourceRanges) == 0:
-	case p.Permit.OpenNodePorts:
-		w.Outside = &Outside{w.Outside.Backends, clientsOf(nil, ipv4), e.LocalOnly, false}
+	case p.Permit.OpenNodePorts || !p.Full:
+		w = w.forAll()
 	// The balancer's addresses are not known, but it usually shares a network with the nodes.
-	case e.Proxied && !slices.ContainsFunc(own.nodePorts, func(a netip.Addr) bool { return within(e.SourceRanges, a) }):
+	case e.Proxied && !slices.ContainsFunc(own.nodePorts, func(a netip.Addr) bool { return within(s.SourceRanges, a) }):
 		s.refusef(guarded)
 	default:
 		appendOnce(&s.Notices, guarded)
 	}
-	return w.on(NodePort, own.nodePorts, ipv4, port)
+	return w.on(NodePort, append(slices.Clip(own.nodePorts), w.AtAnyNode().Addr.Addr()), ipv4, port)
+}
+
+// forAll returns the wish without source ranges.
+func (w wish) forAll() wish {
+	w.Outside = new(*w.Outside)
+	w.Outside.Clients = ofFamily(everybody, w.Addr.Addr().Is4())
+	return w
 }
 
 // on returns the wishes for a port on those addresses that have the family.
@@ -151,37 +181,45 @@ func (w wish) on(kind Kind, addresses []netip.Addr, ipv4 bool, port uint16) (out
 	return out
 }
 
-// clientsOf returns the ranges of a family. Without any ranges, all clients may connect.
-func clientsOf(ranges []netip.Prefix, ipv4 bool) []netip.Prefix {
-	if len(ranges) == 0 {
-		ranges = []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0), netip.PrefixFrom(netip.IPv6Unspecified(), 0)}
-	}
-	return slices.DeleteFunc(slices.Clone(ranges), func(r netip.Prefix) bool { return r.Addr().Is4() != ipv4 })
+var everybody = []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0), netip.PrefixFrom(netip.IPv6Unspecified(), 0)}
+
+// ofFamily never returns nil.
+func ofFamily(ranges []netip.Prefix, ipv4 bool) []netip.Prefix {
+	return slices.DeleteFunc(append([]netip.Prefix{}, ranges...), func(r netip.Prefix) bool { return r.Addr().Is4() != ipv4 })
 }
 
-// exposures returns a Service's wishes for each port and family that has a cluster IP. It sets s.Health.
+// exposures returns a Service's wishes for each port and family that has a cluster IP. It sets s.Health and s.SourceRanges.
 func (p *planner) exposures(s *Service, own nodeAddresses) (out []wish) {
 	e := s.Exposure
 	further := slices.DeleteFunc(slices.Clone(e.ExternalIPs), func(a netip.Addr) bool { return slices.Contains(e.LoadBalancers, a) })
 	balancers, external := p.usable(s, LoadBalancer, e.LoadBalancers), p.usable(s, ExternalIP, further)
+	p.noteSourceRanges(s)
+	clients := Clients(e, p.Full)
 	ready := 0
 	for _, f := range s.Frontends {
 		i := slices.IndexFunc(s.Ports, func(port workload.ServicePort) bool { return port.Port == f.Addr.Port() && port.Proto == f.Proto })
-		if f.Proto == types.ProtoSCTP {
+		if f.Proto == types.ProtoSCTP && p.Full {
 			s.refusef("spec.ports[%d] is only on the cluster IP, because Weir serves no outside clients by SCTP", i)
 			continue
 		}
 		ipv4 := f.Addr.Addr().Is4()
 		cs := p.candidates(s, s.Ports[i], ipv4)
 		f.Backends = p.narrow(cs, false, "")
-		f.Outside = &Outside{p.narrow(cs, e.LocalOnly, "externalTrafficPolicy"), clientsOf(e.SourceRanges, ipv4), e.LocalOnly, false}
+		f.Outside = &Outside{p.narrow(cs, e.LocalOnly, "externalTrafficPolicy"), ofFamily(clients, ipv4), e.LocalOnly, false}
 		w := wish{Frontend: f, of: s}
-		wishes := slices.Concat(p.nodePorts(w, own, e.NodePorts[i]), w.on(LoadBalancer, balancers, ipv4, f.Addr.Port()), w.on(ExternalIP, external, ipv4, f.Addr.Port()))
-		if e.NodePorts[i] == 0 && len(e.LoadBalancers)+len(e.ExternalIPs) == 0 && !s.FromAPIServer {
+		atExternalIPs := w
+		if !p.Full { // kube-proxy checks only the clients of load balancers
+			atExternalIPs = w.forAll()
+		}
+		wishes := slices.Concat(p.nodePorts(w, own, e.NodePorts[i]), w.on(LoadBalancer, balancers, ipv4, f.Addr.Port()), atExternalIPs.on(ExternalIP, external, ipv4, f.Addr.Port()))
+		if p.Full && e.NodePorts[i] == 0 && len(e.LoadBalancers)+len(e.ExternalIPs) == 0 && !s.FromAPIServer {
 			s.Problemf("spec.ports[%d] has no nodePort, and Weir assigns none", i)
 		}
-		out = append(out, wishes...)
+		out = append(out, slices.DeleteFunc(wishes, func(w wish) bool { return w.changesSCTPPort() })...)
 		ready = max(ready, len(slices.DeleteFunc(cs, func(c candidate) bool { return c.unused != "" || c.Node != p.Node || !c.ready() })))
+	}
+	if !p.Full {
+		return out
 	}
 	p.planHandOver(s, out)
 	if e.HealthPort != 0 {
@@ -190,21 +228,27 @@ func (p *planner) exposures(s *Service, own nodeAddresses) (out []wish) {
 	return out
 }
 
+// changesSCTPPort reports whether the programs would have to change the port of an SCTP packet, which they cannot.
+func (f Frontend) changesSCTPPort() bool {
+	return f.Proto == types.ProtoSCTP && slices.ContainsFunc(f.Backends.Used(), func(b netip.AddrPort) bool { return b.Port() != f.Addr.Port() })
+}
+
 // usable returns the addresses that a Service may have beside its cluster IPs. The author of
 // a Service chooses its external IPs, so these may lead the ports of a node to a pod only by permission.
+// kube-proxy asks for none, and reports nothing.
 func (p *planner) usable(s *Service, kind Kind, addresses []netip.Addr) []netip.Addr {
 	return slices.DeleteFunc(slices.Clone(addresses), func(a netip.Addr) bool {
 		why := workload.NoHostAddress(a)
 		if p.forServices(a) {
 			why = "is reserved for cluster IPs"
-		} else if p.nodeAt.has(a) && kind == ExternalIP && !within(p.Permit.ExternalIPsOnNodes, a) {
+		} else if p.Full && p.nodeAt.has(a) && kind == ExternalIP && !within(p.Permit.ExternalIPsOnNodes, a) {
 			why = "belongs to a node or an API server; an administrator can add it to the setting external-ips-on-nodes"
 		} else if p.forPods(a) && !p.nodeAt.has(a) {
 			why = "is an address for pods"
 		} else if within(p.peerPods, a) {
 			why = "is an address for the pods of a peer"
 		}
-		if why != "" {
+		if why != "" && p.Full {
 			s.refusef("the address %s is refused: it %s", a, why)
 		}
 		return why != ""
@@ -231,7 +275,7 @@ func (p *planner) hostPorts(s *Service, pod *workload.Pod, own []netip.Addr) (ou
 				continue
 			}
 			backends := Backends{{Addr: netip.AddrPortFrom(a, h.Target), Pod: pod.Key()}}
-			f := Frontend{Frontend: workload.Frontend{Proto: h.Proto}, Backends: backends, Outside: &Outside{Backends: backends, Clients: clientsOf(nil, a.Is4())}}
+			f := Frontend{Frontend: workload.Frontend{Proto: h.Proto}, Backends: backends, Outside: &Outside{Backends: backends, Clients: ofFamily(everybody, a.Is4())}}
 			out = append(out, wish{Frontend: f, of: s}.on(HostPort, addresses, a.Is4(), h.Port)...)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -46,14 +45,19 @@ type Cluster struct {
 type Service struct {
 	*workload.Service
 	Frontends []Frontend // by kind, address and port; the cluster IPs come first
-	Health    *Health    // nil: it has no health check
-	OfPod     bool       // it is no Service, but the host ports of a pod
-	Note      string     // why it needs no frontend; empty: it needs some
-	Problems  []string   // parts that are not in force, each with its reason
-	Refusals  []string   // those of Problems that cut traffic or hide it from policy
-	Notices   []string   // differences from kube-proxy that may be harmless, each with its remedy
+	// Exposed are its load balancers, external IPs and node ports for the pods of this node, in every mode. A node
+	// port is here once for each family; see workload.Frontend.AtAnyNode.
+	Exposed  []Frontend
+	Health   *Health  // nil: it has no health check
+	OfPod    bool     // it is no Service, but the host ports of a pod
+	Note     string   // why it needs no frontend; empty: it needs some
+	Problems []string // parts that are not in force, each with its reason
+	Refusals []string // those of Problems that cut traffic or hide it from policy
+	Notices  []string // differences from kube-proxy that may be harmless, each with its remedy
 
 	Forwarding string // how far direct forwarding holds; empty: nobody has asked for it
+
+	SourceRanges []netip.Prefix // of the outside clients that may connect; empty: the Service has no ranges
 
 	Routed []netip.Addr // its load balancers and external IPs, if kube-proxy serves them
 
@@ -67,6 +71,13 @@ type Frontend struct {
 	Name     string   // of the port
 	Backends Backends // for the pods and processes of this node
 	Outside  *Outside // nil: it serves no other clients
+
+	Clients []netip.Prefix // in Service.Exposed: as in Outside, for pods
+}
+
+// IsGuarded reports whether the source ranges of an exposed frontend exclude any pods.
+func (f Frontend) IsGuarded() bool {
+	return f.Clients != nil && !slices.ContainsFunc(f.Clients, func(p netip.Prefix) bool { return p.Bits() == 0 })
 }
 
 // Backends are sorted by address and port, each once.
@@ -235,9 +246,9 @@ func (p *planner) addFrontends(s *Service, a netip.Addr) {
 		switch {
 		case p.hasKubeProxy(s) && cs.allRefused(): // one refused backend must not hide the others from egress policy
 			s.refusef("%s is left to kube-proxy, so egress policies see that address instead of a backend", at)
-		case port.Proto == types.ProtoSCTP && slices.ContainsFunc(f.Backends.Used(), func(b netip.AddrPort) bool { return b.Port() != port.Port }):
+		case f.changesSCTPPort():
 			s.refusef("spec.ports[%d] is not balanced by Weir, which cannot change the port of an SCTP packet; make port and targetPort equal", i)
-		case slices.ContainsFunc(s.Frontends, func(f Frontend) bool { return f.Frontend == at }):
+		case hasFrontend(s.Frontends, at):
 			s.Problemf("spec.ports[%d] repeats an earlier port and has no effect", i)
 		default:
 			s.Frontends = append(s.Frontends, f)

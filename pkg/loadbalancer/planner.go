@@ -405,7 +405,7 @@ func (p *Planner) redraft(e *entry, affected map[*entry]bool) {
 		e.wishes = p.hostPorts(s, e.pod, p.own.hostPorts)
 	default:
 		p.fill(s)
-		if p.Full && s.Exposure != nil && s.Note == "" {
+		if s.Exposure != nil && s.Note == "" {
 			e.wishes = p.exposures(s, p.own)
 		}
 		exposure := cmp.Or(s.Exposure, &workload.Exposure{})

@@ -61,7 +61,8 @@ type Config struct {
 	Outside   outside                      // nil: outside clients are not served
 	Written   func([]loadbalancer.Service) // is called after each round
 	Warnings  *health.Registry
-	Addresses func() []netip.Addr // of this node
+	Addresses func() []netip.Addr   // of this node
+	IsNode    func(netip.Addr) bool // whether the programs take an address for that of any node
 	Endpoints func() []*endpoint.Row
 	Complete  func() bool // false: the tables may lack objects that were in force
 
@@ -291,7 +292,7 @@ func (b *Balancer) publish(changes []loadbalancer.Change, exposed bool) {
 }
 
 func changesFrontends(c loadbalancer.Change) bool {
-	return c.Old != nil && (c.New == nil || !reflect.DeepEqual(c.Old.Frontends, c.New.Frontends))
+	return c.Old != nil && (c.New == nil || !reflect.DeepEqual(c.Old.Frontends, c.New.Frontends) || !reflect.DeepEqual(c.Old.Exposed, c.New.Exposed))
 }
 
 func changesExposure(c loadbalancer.Change) bool {
@@ -321,20 +322,25 @@ func (b *Balancer) Repair(_ context.Context, _ upkeep.Scope, r *upkeep.Result) (
 // side is the maps for one kind of clients.
 type side struct {
 	frontends
+	entries func(*loadbalancer.Service) []loadbalancer.Frontend // in the order in which they are written
 	// of returns the backends of a frontend for these clients, and the function that writes them;
 	// nil: the frontend is not for them.
 	of func(*loadbalancer.Service, loadbalancer.Frontend) (used []netip.AddrPort, set func() error)
 }
 
 func (b *Balancer) sides() []side {
-	all := []side{{b.cfg.Kernel, func(s *loadbalancer.Service, f loadbalancer.Frontend) ([]netip.AddrPort, func() error) {
-		used := f.Backends.Used()
-		return used, func() error { return b.cfg.Kernel.Set(s.Key(), f.Frontend, used, s.AffinitySeconds) }
+	all := []side{{b.cfg.Kernel, entriesForPods, func(s *loadbalancer.Service, f loadbalancer.Frontend) ([]netip.AddrPort, func() error) {
+		used, affinity := f.Backends.Used(), s.AffinitySeconds
+		if f.IsGuarded() {
+			affinity |= lbmap.Guarded
+		}
+		return used, func() error { return b.cfg.Kernel.Set(s.Key(), f.Frontend, used, affinity) }
 	}}}
 	if b.cfg.Outside == nil {
 		return all
 	}
-	return append(all, side{b.cfg.Outside, func(s *loadbalancer.Service, f loadbalancer.Frontend) ([]netip.AddrPort, func() error) {
+	entries := func(s *loadbalancer.Service) []loadbalancer.Frontend { return withDraining(s.Frontends) }
+	return append(all, side{b.cfg.Outside, entries, func(s *loadbalancer.Service, f loadbalancer.Frontend) ([]netip.AddrPort, func() error) {
 		if f.Outside == nil {
 			return nil, nil
 		}
@@ -365,7 +371,7 @@ func (k side) write(changes []loadbalancer.Change, whole, complete bool) (last e
 		if c.Old == nil || whole || !complete {
 			continue
 		}
-		for _, f := range withDraining(c.Old.Frontends) {
+		for _, f := range k.entries(c.Old) {
 			if _, set := k.of(c.Old, f); set != nil {
 				left[f.Frontend] = true
 			}
@@ -373,15 +379,15 @@ func (k side) write(changes []loadbalancer.Change, whole, complete bool) (last e
 	}
 	for _, c := range changes {
 		s := cmp.Or(c.New, &loadbalancer.Service{})
-		for _, f := range withDraining(s.Frontends) {
+		for _, f := range k.entries(s) {
 			used, set := k.of(s, f)
 			if set == nil {
 				continue
 			}
 			if !complete && len(used) == 0 && left[f.Frontend] {
-				s.Problemf("%s stays as it was, because objects of the sources are lost", f.Frontend)
+				s.Problemf("%s stays as it was, because objects of the sources are lost", lbmap.Plain(f.Frontend))
 			} else if err := set(); err != nil {
-				s.Problemf("%s stays as it was: %v", f.Frontend, err)
+				s.Problemf("%s stays as it was: %v", lbmap.Plain(f.Frontend), err)
 				markUnwritten(s, f.Addr.Addr())
 				last = err
 			}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/loadbalancer"
+	"github.com/weirnet/weir/pkg/maps/lbmap"
 	"github.com/weirnet/weir/pkg/workload"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
@@ -40,8 +41,11 @@ type input struct {
 }
 
 func newPlanner(cfg *Config) *loadbalancer.Planner {
+	owns := func(service string, f workload.Frontend) bool {
+		return cfg.Kernel.Owns(service, f) || cfg.Kernel.Owns(service, lbmap.AsExposed(f))
+	}
 	return loadbalancer.NewPlanner(loadbalancer.Cluster{
-		Node: cfg.Node, Pools: cfg.Pools, Full: cfg.Outside != nil, Tunnel: cfg.Tunnel, Owns: cfg.Kernel.Owns, Permit: cfg.Permit,
+		Node: cfg.Node, Pools: cfg.Pools, Full: cfg.Outside != nil, Tunnel: cfg.Tunnel, Owns: owns, Permit: cfg.Permit,
 		Announce: cfg.Announce != nil, EncryptionPort: cfg.EncryptionPort, EgressPort: cfg.EgressPort,
 	})
 }

@@ -77,14 +77,27 @@ func (p *plans) update(changes []loadbalancer.Change) (remarks bool) {
 }
 
 func (p *plans) indexFrontends(c loadbalancer.Change) {
-	for i := 0; c.Old != nil && i < len(c.Old.Frontends); i++ {
-		if f := &c.Old.Frontends[i]; p.frontends[f.Frontend] == f { // else another Service has taken it
+	for _, f := range frontendsOf(c.Old) {
+		if p.frontends[f.Frontend] == f { // else another Service has taken it
 			delete(p.frontends, f.Frontend)
 		}
 	}
-	for i := 0; c.New != nil && i < len(c.New.Frontends); i++ {
-		p.frontends[c.New.Frontends[i].Frontend] = &c.New.Frontends[i]
+	for _, f := range frontendsOf(c.New) {
+		p.frontends[f.Frontend] = f
 	}
+}
+
+// frontendsOf returns both kinds of frontends of a plan, which may be nil.
+func frontendsOf(s *loadbalancer.Service) (all []*loadbalancer.Frontend) {
+	if s == nil {
+		return nil
+	}
+	for _, list := range [][]loadbalancer.Frontend{s.Frontends, s.Exposed} {
+		for i := range list {
+			all = append(all, &list[i])
+		}
+	}
+	return all
 }
 
 // eachAddress visits the frontends and backends of a plan, which may be nil.
@@ -93,6 +106,9 @@ func eachAddress(s *loadbalancer.Service, visit func(at workload.Frontend, name 
 		return
 	}
 	name := s.Key()
+	for _, f := range s.Exposed { // their backends are those of the cluster IPs
+		visit(f.Frontend, name)
+	}
 	for _, f := range s.Frontends {
 		visit(f.Frontend, name)
 		for _, b := range f.Backends {
@@ -129,6 +145,7 @@ func (b *Balancer) ListRemarks() ([]loadbalancer.Service, bool) {
 
 // ServiceAt returns namespace/name of the Service that has a frontend or backend; empty if none or several have it.
 func (b *Balancer) ServiceAt(at workload.Frontend) string {
+	at = b.listedAt(at)
 	b.plans.mu.Lock()
 	defer b.plans.mu.Unlock()
 	names := b.plans.names[at]
@@ -140,10 +157,34 @@ func (b *Balancer) ServiceAt(at workload.Frontend) string {
 
 // BackendsOf returns the backends that get the new connections of pods to a frontend; false: there is no such frontend.
 func (b *Balancer) BackendsOf(at workload.Frontend) ([]netip.AddrPort, bool) {
-	b.plans.mu.Lock()
-	defer b.plans.mu.Unlock()
-	if f := b.plans.frontends[at]; f != nil {
+	if f := b.frontendAt(at); f != nil {
 		return f.Backends.Used(), true
 	}
 	return nil, false
+}
+
+// Exposes reports whether pods reach a load balancer, external IP or node port at a destination.
+func (b *Balancer) Exposes(at workload.Frontend) bool {
+	f := b.frontendAt(at)
+	return f != nil && f.Kind != loadbalancer.ClusterIP && f.Kind != loadbalancer.HostPort
+}
+
+func (b *Balancer) frontendAt(at workload.Frontend) *loadbalancer.Frontend {
+	at = b.listedAt(at)
+	b.plans.mu.Lock()
+	defer b.plans.mu.Unlock()
+	return b.plans.frontends[at]
+}
+
+// listedAt replaces a node port at any node with the frontend that stands for it.
+func (b *Balancer) listedAt(at workload.Frontend) workload.Frontend {
+	anyNode := at.AtAnyNode()
+	b.plans.mu.Lock()
+	isNodePort := b.plans.frontends[anyNode] != nil
+	b.plans.mu.Unlock()
+
+	if isNodePort && b.cfg.IsNode(at.Addr.Addr()) {
+		return anyNode
+	}
+	return at
 }

@@ -100,8 +100,8 @@ func (b *Balancer) compare(pending, fresh []loadbalancer.Change) []loadbalancer.
 // effectOf describes what clients notice of a plan. It leaves out the parts that a failed write changes.
 func effectOf(s *loadbalancer.Service) string {
 	text := fmt.Appendln(nil, s.AffinitySeconds, s.Health, s.Routed)
-	for _, f := range s.Frontends {
-		text = fmt.Appendln(text, f.Frontend, f.Backends.Used())
+	for _, f := range slices.Concat(s.Frontends, s.Exposed) {
+		text = fmt.Appendln(text, f.Frontend, f.Backends.Used(), f.Clients)
 		if o := f.Outside; o != nil {
 			text = fmt.Appendln(text, o.Backends.Used(), o.Clients, o.LocalOnly, o.Direct)
 		}

@@ -12,6 +12,7 @@ const (
 	Datapath  = "loading the data plane"
 	Endpoints = "restoring endpoints"
 	Host      = "writing the host policy"
+	Frontends = "writing the Services"
 	Builds    = "building endpoints"
 	CaughtUp  = "applying the changes that came while no agent ran"
 	Requests  = "carrying out queued deletions"

@@ -14,3 +14,9 @@ type Frontend struct {
 
 // String prints for example "10.96.0.10:53/UDP".
 func (f Frontend) String() string { return f.Addr.String() + "/" + f.Proto.String() }
+
+// AtAnyNode returns the frontend with the unspecified address of its family, which stands for the addresses of all nodes.
+func (f Frontend) AtAnyNode() Frontend {
+	f.Addr = netip.AddrPortFrom(netip.PrefixFrom(f.Addr.Addr(), 0).Masked().Addr(), f.Addr.Port())
+	return f
+}

@@ -53,7 +53,12 @@ type Exposure struct {
 
 	ProxyAddresses []netip.Addr // of the load balancers with ipMode Proxy
 	ForwardingMode string       // the value of Cilium's annotation, such as dsr or snat
+
+	SourceRangesPolicy string // the value of SourceRangesAnnotation
 }
+
+// SourceRangesAnnotation with the value deny makes loadBalancerSourceRanges a list of blocked clients.
+const SourceRangesAnnotation = "service.cilium.io/src-ranges-policy"
 
 // Key is namespace/name.
 func (s *Service) Key() string { return s.Namespace + "/" + s.Name }

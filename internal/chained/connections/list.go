@@ -134,7 +134,7 @@ func (l *listing) addSocket(s sockdiag.Connection) error {
 		t = t.Reversed()
 	}
 	t, err := l.services.Translate(t)
-	if !l.services.Serves(t) { // else netfilter has listed it, or it has ended
+	if !l.services.IsClusterIP(t) { // else netfilter has listed it, or it has ended
 		l.add(Connection{Seen: t, Judged: t, Answered: !s.Opening, Closing: s.Closing}, t.From.Addr())
 	}
 	return err

@@ -149,7 +149,7 @@ func (w *Watcher) lookAtNetfilter() {
 			return // no Service, or a pod that calls itself
 		}
 
-		if w.isPod(client) && w.isPod(backend) && services.Serves(e.Original) {
+		if w.isPod(client) && w.isPod(backend) && services.IsClusterIP(e.Original) {
 			found = true
 			masqueraded = hidden
 		}

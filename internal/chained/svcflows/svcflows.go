@@ -13,6 +13,8 @@ import (
 	"github.com/weirnet/weir/internal/conntrack/nfct"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/maps/lbmap"
+	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // enum lb_kind, and LB_ADOPTED.
@@ -73,20 +75,26 @@ type Tables struct {
 	Backups  *backupmap.Map
 }
 
-// Serves reports whether the programs translate new connections to the tuple's destination.
-func (t Tables) Serves(tuple nfct.Tuple) bool { return t.service(tuple) != nil }
+// Serves reports whether the programs translate new connections to the tuple's destination. It takes any
+// address for that of a node, so a caller must know that a Service is there.
+func (t Tables) Serves(tuple nfct.Tuple) bool {
+	_, found := t.frontend(tuple)
+	return found
+}
 
-// service returns the struct lb_service of a tuple's destination, or nil.
-func (t Tables) service(tuple nfct.Tuple) []byte {
-	ends := encode(tuple)
-	service, _ := t.Services.Named()[lbmap.ServicesName].LookupBytes(ends[endSize:])
-	return service
+// IsClusterIP reports whether the tuple's destination is a cluster IP that the programs translate.
+func (t Tables) IsClusterIP(tuple nfct.Tuple) bool {
+	frontend, found := t.frontend(tuple)
+	return found && !frontend.Exposed
+}
+
+func (t Tables) frontend(tuple nfct.Tuple) (lbmap.Listed, bool) {
+	return t.Services.Find(workload.Frontend{Addr: tuple.To, Proto: types.Proto(tuple.Protocol)})
 }
 
 // KeepAffinity binds the client of a connection to the backend that kube-proxy chose, if the Service has session affinity.
 func (t Tables) KeepAffinity(e nfct.Entry) error {
-	const affinityOffset = 12
-	if service := t.service(e.Original); service == nil || binary.NativeEndian.Uint32(service[affinityOffset:]) == 0 {
+	if frontend, _ := t.frontend(e.Original); frontend.Affinity == 0 {
 		return nil
 	}
 
@@ -136,6 +144,19 @@ func (t Tables) Translate(sent nfct.Tuple) (nfct.Tuple, error) {
 		return err
 	})
 	return sent, err
+}
+
+// Called returns the destination that the client of a translated connection has called, or else the tuple's own.
+func (t Tables) Called(translated nfct.Tuple) netip.AddrPort {
+	called := translated.To
+	_ = t.withTable(lbmap.FlowsName, func(_, table *ebpf.Map) error { // an unread record is like an evicted one
+		flow, err := table.LookupBytes(&key{encode(translated), reverse})
+		if flow != nil {
+			called = decodeEnd(flow)
+		}
+		return err
+	})
+	return called
 }
 
 // Translation is the programs' choice for a client's port and a frontend. It may outlive its connection.

@@ -182,6 +182,9 @@ var annotationRules = []rule{
 	{Unsupported, `ipam.cilium.io/*`, noPodPools},
 	{Works, `service.cilium.io/global service.cilium.io/shared service.cilium.io/affinity service.cilium.io/global-sync-endpoint-slices=true
 		io.cilium/global-service io.cilium/shared-service io.cilium/service-affinity`, ""},
+	{Works, `service.cilium.io/src-ranges-policy=allow|Allow`, ""},
+	{Step, `service.cilium.io/src-ranges-policy`,
+		"Weir obeys the value deny only with kubeProxy=false, and closes the Service for any other; kube-proxy would admit just the listed clients, so never remove only the annotation"},
 	{Unsupported, `service.cilium.io/*`,
 		"Weir ignores this annotation; remove it first, and see what depends on it"},
 }

@@ -65,7 +65,7 @@ func (c Config) Module() startup.Module {
 		Invoke: []any{tellManager, hearManager, c.addRepairs, func(s *filesource.Source, m *relabel.Mover) { s.SetIdentities(m) }},
 		Steps: []startup.Step{
 			startup.Do(startup.Endpoints, c.restore, startup.Sources, startup.Names, startup.Ports, startup.Datapath),
-			startup.Do(startup.Builds, func(_ context.Context, r *regenerator.Regenerator) error { r.Start(); return nil }, startup.Endpoints),
+			startup.Do(startup.Builds, func(_ context.Context, r *regenerator.Regenerator) error { r.Start(); return nil }, startup.Frontends),
 			startup.Loop("removing endpoints without a link", func(ctx context.Context, m *endpointmanager.Manager) error { m.RunSweeps(ctx, 0); return nil }, startup.Requests),
 			startup.Loop("changing the labels that count", func(ctx context.Context, m *relabel.Mover) error { m.Run(ctx); return nil }, startup.Builds),
 			startup.Loop("counting connections", sweepFlows, startup.Requests),

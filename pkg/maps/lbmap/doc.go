@@ -5,7 +5,8 @@
 // weir_services maps a frontend to a run, which is a sorted list of backends in
 // weir_backends. weir_svcflows holds the table in which the programs keep the backend of each
 // flow, and weir_hairpins that for pods which are their own backends. These tables exist only
-// while there are frontends. Sockets are the further maps of the socket hooks. Outside is a
+// while there are frontends. The load balancers, external IPs and node ports that pods call
+// have keys of their own (AsExposed). Sockets are the further maps of the socket hooks. Outside is a
 // second set of these maps, for bpf/bpf_nodeport.c, with source ranges, Maglev tables and flows.
 //
 // # Neighbours

@@ -191,13 +191,14 @@ func (m *Maps) Set(owner string, f workload.Frontend, backends []netip.AddrPort,
 	if err := m.makeTables(); err != nil {
 		return fmt.Errorf("make the table of translations: %w", err)
 	}
+	flags, proto := listing(f)
 	for _, b := range backends {
-		if f.Proto == types.ProtoSCTP && b.Port() != f.Addr.Port() { // policy would judge a port that the packet lacks
+		if proto == types.ProtoSCTP && flags&listedRanges == 0 && b.Port() != f.Addr.Port() { // policy would judge a port that the packet lacks
 			return fmt.Errorf("the SCTP backend %s has another port than its frontend", b)
 		}
 	}
-	run := runOf(backends, f.Proto)
-	key, want := addrOf(f.Addr, f.Proto), service{numberOf(run), uint32(len(run)), affinity, hash([]byte(owner))}
+	run := runOf(backends, proto)
+	key, want := addrOf(f.Addr, f.Proto), service{numberOf(run), uint32(len(run)), affinity | flags, hash([]byte(owner))}
 	if m.written[key] == want {
 		return nil
 	}
