@@ -32,8 +32,8 @@
 // Where one of Calico's policies applies, the tiers and policies of the subject are numbered in Calico's
 // order, and each tier is a stage (tiers.go). The kernel follows only three stages, so no agent reads these kinds.
 //
-// An egress rule that allows all backends of a Service gets a copy for each address that stands for that
-// Service (standins.go). The copies exist only in a SelectorPolicy, and have the key of their rule.
+// An egress rule that allows all backends of a Service gets a copy for each address of the DNS cache that
+// stands for it (standins.go). The copies exist only in a SelectorPolicy, and have the key of their rule.
 //
 // Outside prefixes that exactly the same rules select may share one identity (leaders.go), and a rule with many blocks
 // is matched through one sorted list (lists.go). So a long list costs each subject a few lines.

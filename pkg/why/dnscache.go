@@ -15,7 +15,6 @@ import (
 )
 
 // followDNSCache revises the answers about local pods and the cluster's DNS Service, if this node has a cache.
-// It reads the devices, because the policy repository knows no cache without allow-service-addresses.
 func (x Explainer) followDNSCache(r target.Result) error {
 	if !strings.HasPrefix(r.To, target.ServicePrefix+standin.DNSNamespace+"/") {
 		return nil

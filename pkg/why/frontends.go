@@ -16,7 +16,7 @@ import (
 
 // Frontends says who leads the connections to Services and host ports to their backends. All nodes are taken to be alike.
 type Frontends struct {
-	Full          bool // Weir does; otherwise kube-proxy and portmap serve all but the cluster IPs
+	Full          bool // Weir does; otherwise kube-proxy and portmap serve all but the calls of pods to Services
 	SNATForwarded bool // the clients that kube-proxy masquerades become forwarded clients
 	Chained       bool // another plugin chooses the addresses for masquerading
 	// Balances reports whether this node's programs translate a frontend.
@@ -30,6 +30,7 @@ type frontend struct {
 	workload.Frontend
 	kind    loadbalancer.Kind
 	node    string            // that translates it; empty: any that gets the packet
+	atPod   bool              // the client is a pod, whose own node translates it instead
 	service *workload.Service // nil for a host port
 	port    workload.ServicePort
 	pod     target.Backend // of a host port
@@ -46,14 +47,14 @@ func (x Explainer) frontendOf(a target.Answer) *frontend {
 
 	at := workload.Frontend{Addr: netip.AddrPortFrom(a.To.Addr, e.Port), Proto: e.Proto}
 	node := x.nodeOf(a.To)
-	found := slices.Concat(x.serviceFrontends(at, node), x.hostPorts(at, node))
+	found := slices.Concat(x.serviceFrontends(at, node, hasOwnNetwork(a.From)), x.hostPorts(at, node))
 	if len(found) == 0 {
 		return nil
 	}
 	return slices.MinFunc(found, func(a, b *frontend) int { return cmp.Compare(a.kind, b.kind) })
 }
 
-func (x Explainer) serviceFrontends(at workload.Frontend, node string) (found []*frontend) {
+func (x Explainer) serviceFrontends(at workload.Frontend, node string, fromPod bool) (found []*frontend) {
 	addr, number := at.Addr.Addr(), at.Addr.Port()
 	for s := range x.Pods.Tables.Services.All(x.Pods.Tables.DB.ReadTxn()) {
 		hasFamily := len(s.ClusterIPs) == 0 || slices.ContainsFunc(s.ClusterIPs, func(a netip.Addr) bool { return a.Is4() == addr.Is4() })
@@ -76,11 +77,13 @@ func (x Explainer) serviceFrontends(at workload.Frontend, node string) (found []
 		}
 	}
 
+	balanced := len(found) > 0 && x.Frontends.Balances(at)
 	return slices.DeleteFunc(found, func(f *frontend) bool {
+		f.atPod = balanced && fromPod
 		if x.Frontends.Full {
-			return (node == "" || node == x.Pods.Node) && !x.Frontends.Balances(at)
+			return (node == "" || node == x.Pods.Node) && !balanced
 		}
-		return !f.service.FromAPIServer && !x.Frontends.Balances(at)
+		return !f.service.FromAPIServer && !f.atPod && (!balanced || f.kind != loadbalancer.ClusterIP)
 	})
 }
 
@@ -185,6 +188,9 @@ func (x Explainer) backendsOf(a target.Answer, f frontend) (answers []target.Ans
 // entryNodes returns the nodes that may translate a frontend. For a load balancer these are the backend's node,
 // and the first other one, which stands for the rest.
 func (x Explainer) entryNodes(f frontend, client, backend target.End) []string {
+	if f.atPod {
+		f.node = ""
+	}
 	if node := cmp.Or(f.node, x.nodeOf(client)); node != "" {
 		return []string{node}
 	}

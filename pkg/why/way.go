@@ -46,8 +46,8 @@ func (w way) verdict() (a target.Answer) {
 	client := w.asked.From
 	q := w.asked.Explanation.Question
 	q.Port = w.backendPort
-	if w.startsAtEntry() && (w.Frontends.Full || (w.kind == loadbalancer.ClusterIP && w.Frontends.Balances(w.Frontend))) {
-		a = w.translatedAtClient(q)
+	if w.startsAtEntry() && (w.Frontends.Full || w.atPod || (w.kind == loadbalancer.ClusterIP && w.Frontends.Balances(w.Frontend))) {
+		a = w.withCalledAddress(w.translatedAtClient(q))
 	} else {
 		a = w.translatedAtEntry(q)
 	}
@@ -60,9 +60,9 @@ func (w way) verdict() (a target.Answer) {
 	}
 	a.Way = fmt.Sprintf("%s is a frontend (%s) of %s%s", w.Frontend, w.kind, owner, a.Way)
 
-	if w.isExposed() {
-		ranges := w.service.Exposure.SourceRanges
-		if len(ranges) > 0 && !slices.ContainsFunc(ranges, func(p netip.Prefix) bool { return p.Contains(client.Addr) }) {
+	if w.isExposed() && len(w.service.Exposure.SourceRanges) > 0 && (w.Frontends.Full || w.kind == loadbalancer.LoadBalancer) {
+		ranges := loadbalancer.Clients(w.service.Exposure, w.Frontends.Full)
+		if !slices.ContainsFunc(ranges, func(p netip.Prefix) bool { return p.Contains(client.Addr) }) {
 			a.Doubt = "the client is outside the loadBalancerSourceRanges, which may drop it before any policy; see weir service get " + w.service.Key()
 		}
 	}
@@ -79,6 +79,35 @@ func (w way) translatedAtClient(q explain.Question) target.Answer {
 		target.Hairpin(w.answer(client, backend, q).Explanation, &client.Peer, &backend.Peer)
 	}
 	return w.completed(w.answer(client, backend, q))
+}
+
+// withCalledAddress lets a rule for the address of an exposed frontend allow a pod's call, if only the default denies the backend.
+func (w way) withCalledAddress(a target.Answer) target.Answer {
+	if !w.atPod || !w.isExposed() || a.From.Addr == a.To.Addr || a.Explanation.Egress == nil {
+		return a
+	}
+
+	e, atAddress := &a.Explanation, w.asked.Explanation.Egress
+	switch {
+	case !e.Egress.DeniesByDefault():
+		if !denies(e.Egress) && !denies(atAddress) { // a change that only ends this rule would not close the call
+			e.Egress = withJointChanges(e.Egress, policytypes.Deny, nil)
+		}
+	case atAddress == nil: // only the client's node can judge the address
+		a.From, e.From, e.Egress = w.asked.From, w.asked.From.Peer, nil
+		if !denies(e.Ingress) {
+			e.Verdict = policytypes.Allow
+		}
+	default:
+		*e = e.WithCalledAddress(atAddress)
+		if e.Egress == atAddress {
+			parts := slices.Concat(w.asJudged(w.asked, policytypes.Egress), w.asJudged(a, policytypes.Ingress))
+			e.Egress = withJointChanges(e.Egress, e.Verdict, parts)
+			e.Ingress = withJointChanges(e.Ingress, e.Verdict, parts)
+			a.Way = "; no egress rule is about the backend, so that for this address decides"
+		}
+	}
+	return a
 }
 
 // translatedAtEntry joins the client's verdict on the frontend with the backend's verdict on the source that it sees.

@@ -68,85 +68,24 @@ func IsNameServerPort(s *workload.Service, names policytypes.NamedPorts, proto t
 	})
 }
 
-// Matters reports whether the result of Claims may depend on a Service.
-func Matters(s *workload.Service) bool { return ServesDNS(s) || len(outsideAddresses(s)) > 0 }
-
-func outsideAddresses(s *workload.Service) []netip.Addr {
-	if s.Exposure == nil {
-		return nil
-	}
-	return slices.Concat(s.Exposure.LoadBalancers, s.Exposure.ProxyAddresses, s.Exposure.ExternalIPs)
-}
-
-// Claims returns the addresses that stand for each Service, by its key. It does not read their slices.
+// Claims returns the addresses of the cache, by the key of the Service that they stand for. It does not read its slices.
 func (n Node) Claims(services []*workload.Service) map[string][]Claim {
-	contested := contestedFrontends(services)
-	dns := n.ClusterDNS(services)
-
 	claims := map[string][]Claim{}
-	for _, s := range services {
-		if len(s.Selector) == 0 || s.Problem != "" || s.Invalid != "" {
+	s := n.ClusterDNS(services)
+	if s == nil || len(s.Selector) == 0 || s.Problem != "" || s.Invalid != "" {
+		return claims
+	}
+
+	for _, port := range s.Ports {
+		if port.Port != DNSPort { // another port of the cache's address is one of the node
 			continue
 		}
-
-		for _, port := range s.Ports {
-			for _, addr := range n.loadBalancers(s) {
-				if at := frontendOf(addr, port); !contested[at] {
-					claims[s.Key()] = append(claims[s.Key()], Claim{Frontend: at, Port: port})
-				}
-			}
-
-			// Another port of the cache's address is one of the node. Its DNS port bypasses kube-proxy, so nobody can contest it.
-			if s == dns && port.Port == DNSPort {
-				for _, addr := range n.DNSCache {
-					claims[s.Key()] = append(claims[s.Key()], Claim{Frontend: frontendOf(addr, port), Port: port, DNSCache: true})
-				}
-			}
+		for _, addr := range n.DNSCache {
+			at := workload.Frontend{Addr: netip.AddrPortFrom(addr, port.Port), Proto: port.Proto}
+			claims[s.Key()] = append(claims[s.Key()], Claim{Frontend: at, Port: port, DNSCache: true})
 		}
 	}
 	return claims
-}
-
-func frontendOf(addr netip.Addr, port workload.ServicePort) workload.Frontend {
-	return workload.Frontend{Addr: netip.AddrPortFrom(addr, port.Port), Proto: port.Proto}
-}
-
-// contestedFrontends returns those that several Services name. kube-proxy may lead them to the backends of any.
-func contestedFrontends(services []*workload.Service) map[workload.Frontend]bool {
-	owners := map[workload.Frontend]*workload.Service{}
-	contested := map[workload.Frontend]bool{}
-	for _, s := range services {
-		for _, addr := range outsideAddresses(s) {
-			for _, port := range s.Ports {
-				at := frontendOf(addr, port)
-				owners[at] = cmp.Or(owners[at], s)
-				if owners[at] != s {
-					contested[at] = true
-				}
-			}
-		}
-	}
-	return contested
-}
-
-// loadBalancers leaves out the addresses that kube-proxy ignores. With k3s, such an address is that of a node,
-// whose own ports would then be open.
-func (n Node) loadBalancers(s *workload.Service) []netip.Addr {
-	_, ofOtherProxy := s.Labels["service.kubernetes.io/service-proxy-name"]
-	_, headless := s.Labels["service.kubernetes.io/headless"]
-	if s.Exposure == nil || ofOtherProxy || headless {
-		return nil
-	}
-
-	addrs := slices.Clone(s.Exposure.ProxyAddresses)
-	if !n.ReplacesKubeProxy {
-		addrs = append(addrs, s.Exposure.LoadBalancers...)
-	}
-	return slices.DeleteFunc(addrs, func(addr netip.Addr) bool {
-		sameFamily := func(a netip.Addr) bool { return a.Is4() == addr.Is4() }
-		lacksFamily := len(s.ClusterIPs) > 0 && !slices.ContainsFunc(s.ClusterIPs, sameFamily)
-		return lacksFamily || workload.NoHostAddress(addr) != ""
-	})
 }
 
 // ClusterDNS returns the Service for which the cache stands, or nil. With IPVS and with Kubespray, the

@@ -1,9 +1,8 @@
-// Package standin finds the addresses that stand for a Service in egress policy.
+// Package standin finds the addresses that stand for the cluster's DNS Service in egress policy.
 //
-// A node translates a cluster IP before it asks the policy, so a rule for the backends allows it. It
-// does not translate the address of its DNS cache, nor that of a load balancer which kube-proxy or a
-// cloud serves. Translating these would break the rules that allow them by address or by name. So a
-// rule that allows all backends is extended to them instead.
+// A node translates the addresses of a Service before it asks the policy, so a rule for the backends allows
+// them. It does not translate those of its DNS cache, which must get the queries itself. So a rule that
+// allows all backends is extended to them instead.
 //
 // # Neighbours
 //
@@ -12,9 +11,6 @@
 //
 // # Rules
 //
-// A Frontend has backends only if its packets can reach nothing else, whatever the Service's author
-// writes. Therefore an address must come from the Service's status or from a device of the node.
-// A load balancer does not count if kube-proxy ignores it, because the Service lacks its IP family or has the label
-// service.kubernetes.io/service-proxy-name.
+// An address comes from a device of the node, so no author of a Service can choose it.
 // All values are immutable.
 package standin

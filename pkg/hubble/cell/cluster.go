@@ -46,6 +46,14 @@ func (c cluster) Services() []loadbalancer.Service {
 // ServiceAt returns the Service in the kernel that has a frontend or backend.
 func (c cluster) ServiceAt(at workload.Frontend) string { return c.balancer.ServiceAt(at) }
 
+// ExposedAt returns the Service of an exposed frontend.
+func (c cluster) ExposedAt(at workload.Frontend) string {
+	if !c.balancer.Exposes(at) {
+		return ""
+	}
+	return c.balancer.ServiceAt(at)
+}
+
 // BackendsOf returns the backends of a frontend in the kernel.
 func (c cluster) BackendsOf(at workload.Frontend) ([]netip.AddrPort, bool) {
 	return c.balancer.BackendsOf(at)

@@ -64,6 +64,7 @@ func (c Config) newRecorder(m sources, names *parser.Parser, rows *tables.Tables
 			Names:           names,
 			Chained:         c.Chained,
 			BackendsOf:      balancer.BackendsOf,
+			Exposes:         balancer.Exposes,
 			RuleAfterLookup: m.ruleAfterLookup,
 		},
 	}

@@ -38,19 +38,26 @@ func (s *services) name(f *flow.Flow) {
 	}
 }
 
-// nameStandIn adds the Service to a flow from a local pod to its load balancer or DNS cache. That flow is not
-// ViaService, because its destination is no backend.
+// nameStandIn adds the Service to a flow from a local pod that policy has judged by the address that the pod called:
+// that of the DNS cache, or an exposed frontend. That flow is not ViaService, because its destination is no backend.
 func (p *Parser) nameStandIn(f *flow.Flow) {
 	to := &f.Destination
 	if p.StandIns == nil || f.ViaService || f.Source.Endpoint == 0 || to.Endpoint != 0 {
 		return
 	}
 
-	frontend := p.StandIns().At(workload.Frontend{Addr: netip.AddrPortFrom(to.Addr, to.Port), Proto: f.Protocol})
-	if frontend != nil {
+	at := workload.Frontend{Addr: netip.AddrPortFrom(to.Addr, to.Port), Proto: f.Protocol}
+	var service string
+	if frontend := p.StandIns().At(at); frontend != nil {
+		service = frontend.Service
+	} else if index, ok := p.cluster.(exposedIndex); ok {
+		service = index.ExposedAt(at)
+	}
+
+	if service != "" {
 		p.services.mu.Lock()
 		defer p.services.mu.Unlock()
-		p.services.setEnd(to, served{end: to.End, service: frontend.Service})
+		p.services.setEnd(to, served{end: to.End, service: service})
 	}
 }
 
@@ -72,6 +79,12 @@ func (s *services) setEnd(to *flow.Peer, key served) {
 type serviceIndex interface {
 	// ServiceAt returns namespace/name of the only Service with a frontend or backend, or "".
 	ServiceAt(workload.Frontend) string
+}
+
+// exposedIndex is a cluster that knows the load balancers, external IPs and node ports.
+type exposedIndex interface {
+	// ExposedAt returns namespace/name of the Service that has one of these at a destination, or "".
+	ExposedAt(workload.Frontend) string
 }
 
 // backendIndex is a cluster that can presume backends.

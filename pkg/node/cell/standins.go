@@ -13,31 +13,27 @@ import (
 
 func (c Config) newStandIns(rows *tables.Tables, repo *repository.Repository) *follower.Follower {
 	return follower.New(follower.Config{
-		Node:              c.Name,
-		Cluster:           c.Cluster,
-		ReplacesKubeProxy: c.Routing.NodePorts,
-		Tables:            rows,
-		Devices:           follower.ReadDevices,
-		Publish:           repo.SetStandIns,
+		Node:    c.Name,
+		Cluster: c.Cluster,
+		Tables:  rows,
+		Devices: follower.ReadDevices,
+		Publish: repo.SetStandIns,
 	})
 }
 
 // stepStandIns must come before the ipcache starts, which would otherwise lack their prefixes.
-const stepStandIns = "finding the addresses that stand for Services"
+const stepStandIns = "finding the DNS cache"
 
 func (c Config) startStandIns(_ context.Context, m struct {
 	cell.In
 	Start    *startup.Start
 	Follower *follower.Follower
 }) error {
-	if !c.ServiceAddresses {
-		return nil
-	}
 	if err := m.Follower.Start(); err != nil {
 		return err
 	}
 
-	m.Start.Go("following the addresses that stand for Services", func(ctx context.Context) error {
+	m.Start.Go("following the DNS cache", func(ctx context.Context) error {
 		m.Follower.Run(ctx)
 		return nil
 	})

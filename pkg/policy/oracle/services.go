@@ -16,11 +16,8 @@ import (
 // Service is a Service whose backends are the pods that it selects.
 type Service struct {
 	Namespace, Name string
-	Labels          map[string]string
 	Selector        map[string]string // empty: it has none
 	Ports           []ServicePort
-	LoadBalancers   []netip.Addr // the IPs in status.loadBalancer
-	ExternalIPs     []netip.Addr
 	DNS             bool // it is the DNS Service of its namespace, which only counts in kube-system
 }
 
@@ -45,22 +42,17 @@ func (w *World) judgeEgress(policies []*types.Policy, mode types.Mode, src, dst 
 func (w *World) backends(s Service, c Connection) (out []Connection) {
 	c.Dst = c.Dst.Unmap()
 	port, hasPort := s.port(c)
-	if !hasPort {
+	if !hasPort || !s.DNS || s.Namespace != "kube-system" || c.Port != 53 || !w.isDNSCache(c.Dst) {
 		return nil
 	}
 
-	cache := s.DNS && s.Namespace == "kube-system" && c.Port == 53 && w.isDNSCache(c.Dst)
-	_, otherProxy := s.Labels["service.kubernetes.io/service-proxy-name"]
-	balancer := slices.Contains(s.LoadBalancers, c.Dst) && !otherProxy && w.servicesAt(c) == 1
 	for _, pod := range w.Pods {
 		target := port.targetIn(pod)
 		if !s.selects(pod) || target == 0 {
 			continue
 		}
 		for _, a := range pod.Addrs {
-			if cache || (balancer && a.Is4() == c.Dst.Is4()) {
-				out = append(out, Connection{Src: c.Src, Dst: a, Proto: c.Proto, Port: target})
-			}
+			out = append(out, Connection{Src: c.Src, Dst: a, Proto: c.Proto, Port: target})
 		}
 	}
 	return out
@@ -68,17 +60,6 @@ func (w *World) backends(s Service, c Connection) (out []Connection) {
 
 func (w *World) isDNSCache(a netip.Addr) bool {
 	return slices.ContainsFunc(w.Nodes, func(n Node) bool { return n.Local && slices.Contains(n.DNSCache, a) })
-}
-
-// servicesAt counts the Services that have the address and port which c calls.
-func (w *World) servicesAt(c Connection) (n int) {
-	for _, s := range w.Services {
-		_, hasPort := s.port(c)
-		if hasPort && (slices.Contains(s.LoadBalancers, c.Dst) || slices.Contains(s.ExternalIPs, c.Dst)) {
-			n++
-		}
-	}
-	return n
 }
 
 func (s Service) port(c Connection) (ServicePort, bool) {

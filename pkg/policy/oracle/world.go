@@ -54,7 +54,7 @@ type World struct {
 	Forwarded map[netip.Addr][]netip.Addr
 	// APIServers are the endpoints of the Service default/kubernetes.
 	APIServers []netip.Addr
-	// Services are those for which a load balancer or a DNS cache may stand.
+	// Services are those for which a DNS cache may stand.
 	Services []Service
 }
 

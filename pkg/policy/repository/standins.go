@@ -6,7 +6,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
-// StandIns returns the addresses that stand for Services on this node.
+// StandIns returns the addresses of the DNS cache of this node.
 func (r *Repository) StandIns() *standin.Set { return r.current.Load().standIns }
 
 // SetStandIns replaces them. An unchanged frontend should keep its pointer. The revision grows only if a

@@ -3,7 +3,6 @@ package follower
 import (
 	"net/netip"
 	"slices"
-	"time"
 
 	"github.com/cilium/statedb"
 
@@ -12,9 +11,6 @@ import (
 	"github.com/weirnet/weir/pkg/workload"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
-
-// podDelay is how much later than its slice the address of a pod may arrive.
-const podDelay = 5 * time.Second
 
 // service is a Service with its published frontends.
 type service struct {
@@ -25,8 +21,6 @@ type service struct {
 
 	// pods has the owner of each backend. A deleted pod stays while a slice lists its address.
 	pods map[netip.Addr]owner
-	// trustedUntil is zero while no slice has a serving address without a pod.
-	trustedUntil time.Time
 }
 
 // owner is a pod with the labels that policies see.
@@ -49,15 +43,12 @@ func (s *service) renew(claims []standin.Claim, l lookup) {
 		return
 	}
 
-	trusted := s.isTrusted(s.findPods(l))
+	s.findPods(l)
 	former := s.frontends
 	s.frontends = nil
 	for _, claim := range claims {
-		f := &standin.Frontend{Frontend: claim.Frontend, Service: s.Key(), DNSCache: claim.DNSCache}
-		if trusted || claim.DNSCache { // the slices of the cluster's DNS are no tenant's, and do not lead the packets
-			f.Backends = s.backends(claim)
-		}
-		if claim.DNSCache && len(f.Backends) == 0 {
+		f := &standin.Frontend{Frontend: claim.Frontend, Service: s.Key(), Backends: s.backends(claim)}
+		if len(f.Backends) == 0 {
 			f.Backends = lastNameServers(former, claim)
 		}
 		s.frontends = append(s.frontends, f)
@@ -68,31 +59,15 @@ func (s *service) renew(claims []standin.Claim, l lookup) {
 // pod that lost its rule for the cache would also lose the addresses that it has learned there.
 func lastNameServers(former []*standin.Frontend, claim standin.Claim) []standin.Backend {
 	for _, f := range former {
-		if f.DNSCache && f.Proto == claim.Proto {
+		if f.Proto == claim.Proto {
 			return f.Backends
 		}
 	}
 	return nil
 }
 
-// isTrusted reports whether the known pods may stand for all backends. A Service that was open so far
-// gets some time for a missing pod to arrive, and stays outdated meanwhile.
-func (s *service) isTrusted(complete bool) bool {
-	if complete {
-		s.trustedUntil = time.Time{}
-		return true
-	}
-
-	wasOpen := slices.ContainsFunc(s.frontends, func(f *standin.Frontend) bool { return len(f.Backends) > 0 })
-	if wasOpen && s.trustedUntil.IsZero() {
-		s.trustedUntil = time.Now().Add(podDelay)
-	}
-	s.outdated = time.Now().Before(s.trustedUntil)
-	return s.outdated
-}
-
-// findPods renews s.pods, and reports whether each backend that may get connections is a pod of the namespace.
-func (s *service) findPods(l lookup) (complete bool) {
+// findPods renews s.pods.
+func (s *service) findPods(l lookup) {
 	former := s.pods
 	s.pods = map[netip.Addr]owner{}
 
@@ -104,28 +79,23 @@ func (s *service) findPods(l lookup) (complete bool) {
 		}
 	}
 
-	complete = true
 	for _, slice := range s.Slices {
-		complete = complete && slice.Problem == ""
 		for _, e := range slice.Endpoints {
 			switch pod := l.podOf(s.Namespace, e); {
 			case pod != nil:
 				s.pods[e.Addr] = l.ownerOf(e.Addr, pod)
 			case former[e.Addr].Pod != nil:
 				s.pods[e.Addr] = former[e.Addr]
-			case e.Condition != workload.NotReady:
-				complete = false
 			}
 		}
 	}
-	return complete
 }
 
 // backends includes those that are not ready, so that a denied one closes the frontend before it gets connections.
 func (s *service) backends(claim standin.Claim) (out []standin.Backend) {
 	add := func(a netip.Addr, port uint16) {
 		pod, known := s.pods[a]
-		if !known || port == 0 || !claim.Leads(a) {
+		if !known || port == 0 {
 			return
 		}
 		b := standin.Backend{Addr: netip.AddrPortFrom(a, port), Labels: pod.labels}

@@ -1,12 +1,12 @@
-// Package follower keeps the addresses that stand for Services up to date in a node's policy repository.
+// Package follower keeps the addresses of the node's DNS cache up to date in its policy repository.
 //
-// It reads the tables of Services, pods and namespaces, and the devices of the node. A change makes it
-// look up the backends of the concerned Services only.
+// It reads the tables of Services, pods and namespaces, and the devices of the node. Only a change that
+// concerns the cluster's DNS Service makes it look up the backends.
 //
 // # Rules
 //
 // Pods and slices arrive by separate watches, so a slice may list an address that no pod has. A rollout
-// must not close a frontend for that reason, but a slice that leads elsewhere must. See service.isTrusted.
+// must not close the cache for that reason.
 //
 // # After a restart
 //

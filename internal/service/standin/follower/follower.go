@@ -18,10 +18,9 @@ import (
 
 // Config of a Follower.
 type Config struct {
-	Node              string
-	Cluster           string // a label of every pod
-	ReplacesKubeProxy bool
-	Tables            *tables.Tables
+	Node    string
+	Cluster string // a label of every pod
+	Tables  *tables.Tables
 	// Devices returns the addresses of the node, by the names of their devices.
 	Devices func() (map[string][]netip.Addr, error)
 	Publish func(*standin.Set)
@@ -37,10 +36,9 @@ type Follower struct {
 	moreRows     [3]<-chan struct{}
 	moreServices <-chan struct{}
 
-	services map[string]*service // those that matter, by key
+	services map[string]*service // those that serve DNS, by key
 	cache    dnsCache
 	claims   map[string][]standin.Claim // nil: they are out of date
-	waits    bool                       // a later round may have another result, although no row changes
 }
 
 // New returns a Follower that does nothing before Start.
@@ -81,7 +79,7 @@ func (f *Follower) Run(ctx context.Context) {
 
 	for {
 		var later <-chan time.Time
-		if f.waits {
+		if f.cache.lingers() {
 			later = time.After(time.Second)
 		}
 
@@ -120,12 +118,10 @@ func (f *Follower) update() {
 		f.renewClaims()
 	}
 
-	f.waits = f.cache.lingers()
 	for key, s := range f.services {
 		if s.outdated {
 			s.renew(f.claims[key], lookup{Config: &f.cfg, txn: txn})
 			changed = true
-			f.waits = f.waits || s.outdated
 		}
 	}
 
@@ -169,7 +165,7 @@ func (f *Follower) noteServices(txn statedb.ReadTxn) {
 	for change := range changes {
 		row := change.Object
 		known := f.services[row.Key()]
-		switch matters := !change.Deleted && standin.Matters(row); {
+		switch matters := !change.Deleted && standin.ServesDNS(row); {
 		case matters && known != nil:
 			if !sameExceptSlices(*known.Service, *row) {
 				f.claims = nil
@@ -197,7 +193,7 @@ func (f *Follower) renewClaims() {
 		rows = append(rows, s.Service)
 	}
 
-	node := standin.Node{DNSCache: f.cache.addresses(rows), ReplacesKubeProxy: f.cfg.ReplacesKubeProxy}
+	node := standin.Node{DNSCache: f.cache.addresses(rows)}
 	f.claims = node.Claims(rows)
 	for key, s := range f.services {
 		s.outdated = s.outdated || !slices.Equal(s.claims, f.claims[key])

@@ -16,9 +16,9 @@ import (
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
-const balancer = "192.0.2.20:80"
+const cache = "169.254.20.10:53"
 
-// scene has the pod shop/old at 10.0.0.1.
+// scene has the pod kube-system/old at 10.0.0.1.
 type scene struct {
 	*Follower
 	devices map[string][]netip.Addr
@@ -40,7 +40,7 @@ func inScene(t *testing.T, play func(*testing.T, *scene)) {
 		require.NoError(t, s.Start())
 		go s.Run(t.Context())
 
-		s.putPod("shop", "old", "10.0.0.1")
+		s.putPod("kube-system", "old", "10.0.0.1")
 		play(t, s)
 	})
 }
@@ -88,94 +88,46 @@ func (s *scene) backendsOf(frontend string) (out []string) {
 	return out
 }
 
-func gateway(backends ...string) *workload.Service {
+func nameServer(backends ...string) *workload.Service {
 	slice := &workload.EndpointSlice{Ports: []workload.NamedPort{{Proto: types.ProtoTCP, Port: 8080}}}
 	for _, a := range addrs(backends...) {
 		slice.Endpoints = append(slice.Endpoints, workload.ServiceEndpoint{Addr: a})
 	}
 	return &workload.Service{
-		Namespace: "shop",
-		Name:      "gateway",
+		Namespace: "kube-system",
+		Name:      "kube-dns",
 		Selector:  map[string]string{"app": "web"},
 		Addresses: addrs(backends...),
 		Slices:    []*workload.EndpointSlice{slice},
-		Ports:     []workload.ServicePort{{NamedPort: workload.NamedPort{Proto: types.ProtoTCP, Port: 80}}},
+		Ports:     []workload.ServicePort{{NamedPort: workload.NamedPort{Proto: types.ProtoTCP, Port: 53}}},
 		Balancing: workload.Balancing{ClusterIPs: addrs("10.96.0.10"), Exposure: &workload.Exposure{LoadBalancers: addrs("192.0.2.20")}},
 	}
 }
 
-func TestNoEditOfAServiceOpensAnotherDestination(t *testing.T) {
-	for name, edit := range map[string]func(*workload.Service){
-		"an external IP": func(s *workload.Service) { s.Exposure = &workload.Exposure{ExternalIPs: addrs("192.0.2.20")} },
-		"no selector":    func(s *workload.Service) { s.Selector = nil },
-		"no backend":     func(s *workload.Service) { *s = *gateway() },
-		"another proxy": func(s *workload.Service) {
-			s.Labels = map[string]string{"service.kubernetes.io/service-proxy-name": "x"}
-		},
-		"another family": func(s *workload.Service) { s.ClusterIPs = addrs("fd00::10") },
-		"a rival": func(s *workload.Service) {
-			s.Name, s.Exposure = "rival", &workload.Exposure{ExternalIPs: addrs("192.0.2.20")}
-		},
-	} {
-		inScene(t, func(t *testing.T, s *scene) {
-			s.put(gateway("10.0.0.1"))
-			require.Equal(t, []string{"10.0.0.1:8080"}, s.backendsOf(balancer))
-
-			edited := gateway("10.0.0.1")
-			edit(edited)
-			s.put(edited)
-			require.Empty(t, s.backendsOf(balancer), name)
-		})
-	}
-}
-
-func TestASliceThatLeadsElsewhereClosesTheLoadBalancer(t *testing.T) {
+func TestARolloutKeepsTheCacheOpenInAnyOrderOfEvents(t *testing.T) {
 	inScene(t, func(t *testing.T, s *scene) {
-		s.putPod("bank", "vault", "10.0.0.9")
-		s.put(gateway("10.0.0.1", "10.0.0.9"))
-		require.Empty(t, s.backendsOf(balancer), "a new Service gets no time")
+		s.setDevices(map[string][]netip.Addr{"nodelocaldns": addrs("169.254.20.10")})
+		s.put(nameServer("10.0.0.1"))
+		s.put(nameServer("10.0.0.1", "10.0.0.3"))
+		require.Equal(t, []string{"10.0.0.1:8080"}, s.backendsOf(cache), "the slice is ahead of the pod")
 
-		s.put(gateway("10.0.0.1"))
-		s.put(gateway("10.0.0.1", "203.0.113.5"))
-		s.wait(podDelay + time.Second)
-		require.Empty(t, s.backendsOf(balancer))
-	})
-}
-
-func TestARolloutKeepsTheLoadBalancerOpenInAnyOrderOfEvents(t *testing.T) {
-	inScene(t, func(t *testing.T, s *scene) {
-		s.put(gateway("10.0.0.1"))
-		s.put(gateway("10.0.0.1", "10.0.0.3"))
-		require.Equal(t, []string{"10.0.0.1:8080"}, s.backendsOf(balancer), "the slice is ahead of the pod")
-
-		s.putPod("shop", "late", "10.0.0.3")
-		s.write(func(txn *tables.Txn) { txn.DeletePod("shop", "old") })
+		s.putPod("kube-system", "late", "10.0.0.3")
+		s.write(func(txn *tables.Txn) { txn.DeletePod("kube-system", "old") })
 		s.wait(time.Hour)
-		require.Equal(t, []string{"10.0.0.1:8080", "10.0.0.3:8080"}, s.backendsOf(balancer), "no controller renews the slice")
+		require.Equal(t, []string{"10.0.0.1:8080", "10.0.0.3:8080"}, s.backendsOf(cache), "no controller renews the slice")
 	})
 }
 
 func TestBackendsFollowTheLabelsOfTheirNamespace(t *testing.T) {
 	inScene(t, func(t *testing.T, s *scene) {
-		s.put(gateway("10.0.0.1"))
+		s.setDevices(map[string][]netip.Addr{"nodelocaldns": addrs("169.254.20.10")})
+		s.put(nameServer("10.0.0.1"))
 		s.write(func(txn *tables.Txn) {
-			txn.PutNamespace(&workload.Namespace{Name: "shop", Labels: map[string]string{"team": "red"}})
+			txn.PutNamespace(&workload.Namespace{Name: "kube-system", Labels: map[string]string{"team": "red"}})
 		})
 
 		team, _ := s.set.All()[0].Backends[0].Labels.Get(labels.SourceK8s, labels.KeyNamespaceLabels+".team")
 		require.Equal(t, "red", team)
-	})
-}
-
-func TestOnlyAProxyingLoadBalancerCountsWithoutKubeProxy(t *testing.T) {
-	inScene(t, func(t *testing.T, s *scene) {
-		s.cfg.ReplacesKubeProxy = true
-		service := gateway("10.0.0.1")
-		service.Exposure.ProxyAddresses = addrs("192.0.2.21")
-		s.put(service)
-
-		require.Empty(t, s.backendsOf(balancer))
-		require.NotEmpty(t, s.backendsOf("192.0.2.21:80"))
 	})
 }
 
@@ -186,10 +138,7 @@ func TestTheDNSCacheIsFoundByItsDeviceAndOutlastsARestart(t *testing.T) {
 	} {
 		inScene(t, func(t *testing.T, s *scene) {
 			s.putPod("kube-system", "coredns", "10.0.0.53")
-			dns := gateway("10.0.0.53")
-			dns.Namespace = "kube-system"
-			dns.Ports[0].Port = 53
-			s.put(dns)
+			s.put(nameServer("10.0.0.53"))
 
 			s.setDevices(devices)
 			require.Empty(t, s.backendsOf("198.19.0.1:53"), name)
@@ -206,12 +155,7 @@ func TestTheDNSCacheIsFoundByItsDeviceAndOutlastsARestart(t *testing.T) {
 
 func TestTheDNSCacheKeepsItsLastBackendsUntilOthersCome(t *testing.T) {
 	inScene(t, func(t *testing.T, s *scene) {
-		putDNS := func(backends ...string) {
-			dns := gateway(backends...)
-			dns.Namespace = "kube-system"
-			dns.Ports[0].Port = 53
-			s.put(dns)
-		}
+		putDNS := func(backends ...string) { s.put(nameServer(backends...)) }
 		s.setDevices(map[string][]netip.Addr{"nodelocaldns": addrs("169.254.20.10")})
 		s.putPod("kube-system", "first", "10.0.0.53")
 		putDNS("10.0.0.53")
@@ -220,7 +164,7 @@ func TestTheDNSCacheKeepsItsLastBackendsUntilOthersCome(t *testing.T) {
 		putDNS()
 		s.wait(time.Hour)
 		require.Equal(t, []string{"10.0.0.53:8080"}, s.backendsOf("169.254.20.10:53"))
-		require.Empty(t, s.backendsOf("192.0.2.20:53"), "a load balancer closes")
+		require.Empty(t, s.backendsOf("192.0.2.20:53"), "a load balancer is no stand-in")
 
 		s.putPod("kube-system", "second", "10.0.0.54")
 		putDNS("10.0.0.54")
