@@ -63,7 +63,7 @@ type flow struct {
 
 // dial opens a flow on each way. The caller is in the client's namespace.
 func (c *client) dial(ways []int, boundPort int) (flows []*flow) {
-	d, network := net.Dialer{Timeout: patience, KeepAlive: -1}, "tcp"
+	d, network := net.Dialer{Timeout: c.patience(), KeepAlive: -1}, "tcp"
 	first := 32768 + c.portBlock()%40*portRange
 	if d.Control = socketOption(unix.SOL_IP, unix.IP_LOCAL_PORT_RANGE, first|(first+portRange)<<16); c.bound {
 		d.LocalAddr, d.Control = &net.TCPAddr{Port: boundPort}, socketOption(unix.SOL_SOCKET, unix.SO_REUSEADDR, 1)
@@ -136,7 +136,7 @@ func (c *client) exchange(flows []*flow, r request) {
 			f.err = c.send(f, r)
 		}
 	}
-	deadline := time.Now().Add(r.delay + patience)
+	deadline := time.Now().Add(r.delay + c.patience())
 	for _, f := range flows {
 		if time.Until(deadline) < 2*repeatAfter { // another flow has used the time up; this one may still need its repetition
 			deadline = time.Now().Add(2 * repeatAfter)

@@ -88,6 +88,9 @@ func differences(s *scenario, m mode, linux, weir observations) (found []differe
 			continue
 		}
 		for _, result := range results {
+			if result == hangs && s.expectsDrops(m) {
+				continue
+			}
 			judged := len(linux[subject]) > 0 && !slices.Contains(linux[subject], hangs)
 			if want := withChance(s, m, subject, linux[subject]); judged && !slices.Contains(want, result) && (m.audits() || result != works) {
 				found = append(found, difference{s, subject, m, want, result})
@@ -107,7 +110,7 @@ func onlyWorks(seen observations, at subject) bool {
 // fragments by its route to the backend.
 func withChance(s *scenario, m mode, at subject, linux []string) []string {
 	way := s.ways[at.way]
-	byKubeProxy := m.hasKubeProxy() && way.balanced() && (m.audits() || way != clusterIP || !s.client.isPod())
+	byKubeProxy := m.hasKubeProxy() && way.balanced() && (m.audits() || !s.client.isPod())
 	refusal := map[bool]syscall.Errno{true: syscall.EPERM, false: syscall.ECONNREFUSED}[s.client.isNode()]
 	either := []string{errRemovedBackend.Error(), refusal.Error()}
 	if byKubeProxy && s.event == allGo && s.transport != tcp && (slices.Contains(linux, either[0]) || slices.Contains(linux, either[1])) {
@@ -141,19 +144,6 @@ func (d difference) replacesNodeAddress(by ...string) bool {
 // fromNodeSocket reports whether the socket hooks choose the backend.
 func (d difference) fromNodeSocket() bool { return d.client.isNode() && !d.mode.hasKubeProxy() }
 
-// mayCollideAtProxy reports whether a pod has flows to a neighbour of which netfilter sees only some. The kernel too
-// gives one port to flows with different destinations, so the ports need not be bound.
-func (d difference) mayCollideAtProxy() bool {
-	keepsSource := func(w way) bool { return d.local && w.balanced() && w != clusterIP }
-	avoidsNetfilter := func(w way) bool { return w == clusterIP || !w.balanced() }
-	isNeighbour := func(h host) bool { return h.isPod() && h.node == d.client.node }
-
-	hasBothWays := slices.ContainsFunc(d.ways, keepsSource) && slices.ContainsFunc(d.ways, avoidsNetfilter)
-	hasNeighbour := slices.ContainsFunc(d.backends, isNeighbour) || isNeighbour(d.newcomer)
-	isLost := d.weir == hangs || (d.what == handshakes && d.weir == "false")
-	return d.mode.isChained() && d.client.isPod() && hasBothWays && hasNeighbour && isLost
-}
-
 // intended has the differences of docs/plain-linux.md by their names there; nil: no scenario meets it.
 var intended = map[string]func(difference) bool{
 	"Less masquerading": func(d difference) bool { return d.replacesNodeAddress(clientAddress) },
@@ -183,12 +173,12 @@ var intended = map[string]func(difference) bool{
 	},
 	"Dead servers under HTTP and TLS rules": func(d difference) bool {
 		way := d.ways[d.way]
-		fromOutside := d.client.node == 0 || way.balanced() && way != clusterIP
+		fromOutside := d.client.node == 0 || d.client.isNode() && way.balanced() && way != clusterIP
 		return fromOutside && slices.Contains([]condition{refusing, silent, dying}, d.condition) && (d.rule == httpRule || d.rule == tlsRule) && d.what != sourceAddress
 	},
-	"One port for two addresses, beside kube-proxy": difference.mayCollideAtProxy,
-	"Swapped fragments":                             nil,
-	"Foreign sources":                               nil,
+	"One port for two addresses, beside portmap": nil,
+	"Swapped fragments":                          nil,
+	"Foreign sources":                            nil,
 }
 
 // intention returns the name under which the manual lists the difference; empty: it is a fault.

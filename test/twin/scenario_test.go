@@ -73,6 +73,7 @@ type scenario struct {
 	affinity  bool
 	local     bool // externalTrafficPolicy
 	closed    bool // nothing listens on the target port
+	guarded   bool // the target port is guardedPort
 	addsRoute bool // via its gateway, as a VPN client does
 }
 
@@ -124,6 +125,7 @@ func (s *scenario) String() string {
 		string(s.ending): s.transport == tcp, string(s.event): s.event != noEvent, fmt.Sprint("idle for ", s.idle): s.idle > 0,
 		"bound ports": s.bound, "affinity": s.affinity, "externalTrafficPolicy Local": s.local, "closed port": s.closed, "adds a route": s.addsRoute,
 	}
+	options["under an egress deny"] = s.guarded
 	options[fmt.Sprint(s.condition, " ", s.rule)] = s.rule != ""
 	options[fmt.Sprint("one worker and ", s.disturbance)] = s.disturbance != ""
 	maps.DeleteFunc(options, func(_ string, on bool) bool { return !on })
@@ -154,6 +156,9 @@ func (s *scenario) targetPort() uint16 {
 	}
 	if s.closed {
 		return closedPort
+	}
+	if s.guarded {
+		return guardedPort
 	}
 	return serverPort
 }

@@ -17,9 +17,10 @@ import (
 )
 
 const (
-	serverPort = 8080
-	closedPort = 8081
-	headerSize = 64
+	serverPort  = 8080
+	closedPort  = 8081
+	guardedPort = 8082 // see denyEgress
+	headerSize  = 64
 )
 
 // ending is the way in which a TCP connection ends after a request.
@@ -78,9 +79,11 @@ func acceptUntil(ctx context.Context, t *testing.T, ns lab.Netns, address string
 // serve answers requests by TCP and UDP until the test ends.
 func serve(t *testing.T, ns lab.Netns, h host) {
 	for _, a := range h.addrs {
-		address := netip.AddrPortFrom(a, serverPort).String()
-		go answerDatagrams(listenUDP(t, ns, address), h.name, "")
-		accept(t, ns, address, func(c *net.TCPConn) { answerStream(c, h.name, "") })
+		for _, port := range []uint16{serverPort, guardedPort} {
+			address := netip.AddrPortFrom(a, port).String()
+			go answerDatagrams(listenUDP(t, ns, address), h.name, "")
+			accept(t, ns, address, func(c *net.TCPConn) { answerStream(c, h.name, "") })
+		}
 	}
 }
 

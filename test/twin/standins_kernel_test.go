@@ -7,8 +7,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/stretchr/testify/require"
 )
 
 const (
@@ -29,13 +27,19 @@ func TestTheUsualRulesWorkOnTheUsualClusters(t *testing.T) {
 	}{
 		{"the rule for kube-dns allows the DNS port of the cache", u.dnsRuleAllowsCache},
 		{"DNS rules and toFQDNs work through the cache", u.namesThroughCache},
-		{"a rule for all backends allows their load balancer", u.backendsAllowBalancer},
-		{"a deny for one backend wins", u.denyWins},
+		{"a deny for the node closes the cache", u.denyClosesCache},
+		{"a rule for the backends allows every address of their Service", u.backendsAllowEveryAddress},
+		{"a deny for the backends holds at every address", u.denyHoldsAtEveryAddress},
+		{"the backends see the pod at every address", u.backendsSeeThePod},
+		{"a rule for the called address allows only that address", u.rulesForTheAddressHold},
+		{"toFQDNs and HTTP rules for the called address hold", u.namesAndRequestsOfTheAddressHold},
+		{"open calls are judged again", u.openCallsAreJudgedAgain},
+		{"calls that kube-proxy has translated go on unless they are denied", u.callsThroughKubeProxyGoOn},
+		{"source ranges hold for pods", u.sourceRangesHoldForPods},
 		{"HTTP rules apply to the load balancer", u.httpRulesApply},
 		{"a rollout and a restart of the agents drop nothing", u.rolloutDropsNothing},
 		{"probes pass with the source of Istio's ambient mode", u.ambientProbes},
 		{"the status warns of a rule by client address", u.clientAddressWarns},
-		{"the setting restores the former result", u.settingRestores},
 	} {
 		t.Run(step.name, func(t *testing.T) {
 			u.T = t
@@ -74,37 +78,6 @@ func (u *usual) namesThroughCache() {
 			}
 		}
 		u.passes(c, c.get(pods[0], outside.addrs[0], webPort, "/"))
-	})
-}
-
-func (u *usual) backendsAllowBalancer() {
-	u.enforce("a1, a2", `egress: [{%s, toPorts: [{ports: [{port: "%d"}]}]}]`, toGateway, webPort)
-
-	u.inEach(func(c *cluster) {
-		for _, client := range []host{pods[0], pods[2]} {
-			for _, addr := range append(gatewayAddrs[:], localGatewayAddr) {
-				u.soon(c, func() error { return c.get(client, addr, 80, "/") })
-			}
-		}
-		u.dropped(c, c.get(pods[0], outside.addrs[0], webPort, "/"))
-		u.says(c, fmt.Sprintf("why default/a1 %s:80", gatewayAddrs[0]), "default/rules egress[0]", "default/gateway")
-		if c.hasKubeProxy() {
-			u.dropped(c, c.get(pods[0], gatewayExternalIP, 80, "/"))
-			u.says(c, "observe --last 500 --port 80 -o json", "for the backends of Service default/gateway")
-		}
-	})
-
-	u.enforce("a1", "egress: [{toCIDR: [%s/32]}]", gatewayAddrs[0])
-	u.besideKubeProxy(func(c *cluster) { u.passes(c, c.get(pods[0], gatewayAddrs[0], 80, "/")) })
-}
-
-func (u *usual) denyWins() {
-	u.enforce("a1", "egress: [{%s}], egressDeny: [{toEndpoints: [{matchLabels: {app: b2}}]}]", toGateway)
-	u.besideKubeProxy(func(c *cluster) { u.dropped(c, c.get(pods[0], gatewayAddrs[0], 80, "/")) })
-
-	u.setBackends("gateway", pods[1])
-	u.inEach(func(c *cluster) {
-		u.soon(c, func() error { return c.get(pods[0], gatewayAddrs[0], 80, "/") })
 	})
 }
 
@@ -193,15 +166,10 @@ func (u *usual) clientAddressWarns() {
 	})
 }
 
-func (u *usual) settingRestores() {
-	c := u.clusters[0]
-	c.killAgents()
-	c.flags = append(c.flags, "--allow-service-addresses=false")
-	c.startAgents()
-
-	u.enforce("a1", "egress: [{%s}, {%s}]", toGateway, toDNS)
-	require.NoError(u, c.get(pods[0], pods[3].addrs[0], webPort, "/"))
-	u.dropped(c, c.get(pods[0], gatewayAddrs[0], 80, "/"))
-	u.dropped(c, c.lookUp("udp", cacheAddrs[0], "a.test"))
-	u.says(c, "why default/a1 svc:kube-system/kube-dns:53/UDP", "the node's DNS cache at", "no rule allows it (default deny)")
+func (u *usual) denyClosesCache() {
+	u.enforce("a1", "egress: [{%s}], egressDeny: [{toEntities: [host]}]", toDNS)
+	u.inEach(func(c *cluster) {
+		u.dropped(c, c.lookUp("udp", cacheAddrs[0], "a.test"))
+		u.says(c, "why default/a1 svc:kube-system/kube-dns:53/UDP", "the node's DNS cache at", "default/rules egressDeny[0]")
+	})
 }

@@ -28,10 +28,11 @@ const (
 )
 
 var (
-	cacheAddrs        = addrs("10.96.0.10", "169.254.25.10")
-	gatewayAddrs      = addrs("100.64.9.1", "2001:db8:80::901")
-	localGatewayAddr  = netip.MustParseAddr("100.64.9.2") // with externalTrafficPolicy: Local
-	gatewayExternalIP = netip.MustParseAddr("100.64.9.3")
+	cacheAddrs         = addrs("10.96.0.10", "169.254.25.10")
+	gatewayAddrs       = addrs("100.64.9.1", "2001:db8:80::901")
+	localGatewayAddr   = netip.MustParseAddr("100.64.9.2") // with externalTrafficPolicy: Local
+	gatewayExternalIPs = addrs("100.64.9.3", "2001:db8:80::903")
+	gatewayClusterIPs  = addrs("10.96.9.1", "fd00:96::901")
 )
 
 // usual has clusters beside kube-proxy, without it, and chained. Their node n1 has a DNS cache, and the pods b1 and b2 a load balancer.
@@ -46,8 +47,9 @@ func startUsual(t *testing.T) *usual {
 	for _, p := range []host{pods[1], pods[3]} {
 		u.request(http.MethodPatch, apiPods+"/"+p.name, "metadata: {labels: {role: gateway}}")
 	}
-	u.createGateway("gateway", fmt.Sprintf("externalIPs: [%s]", gatewayExternalIP), fmt.Sprintf("{ip: %q}, {ip: %q}", gatewayAddrs[0], gatewayAddrs[1]))
-	u.createGateway("local", "externalTrafficPolicy: Local", fmt.Sprintf("{ip: %q}", localGatewayAddr))
+	spec := fmt.Sprintf("externalIPs: [%q, %q], clusterIP: %q, clusterIPs: [%[3]q, %q]", gatewayExternalIPs[0], gatewayExternalIPs[1], gatewayClusterIPs[0], gatewayClusterIPs[1])
+	u.createGateway("gateway", gatewayNodePort, spec, fmt.Sprintf("{ip: %q}, {ip: %q}", gatewayAddrs[0], gatewayAddrs[1]))
+	u.createGateway("local", gatewayNodePort-1, "externalTrafficPolicy: Local", fmt.Sprintf("{ip: %q}", localGatewayAddr))
 
 	native := []string{"--routing=native"}
 	for _, m := range []mode{{"kube-proxy", iptables, native}, {"replacement", noKubeProxy, native}, chainedEnforcement} {
@@ -73,9 +75,9 @@ func (u *usual) createDNS() {
   ports: [{name: udp, port: 53, protocol: UDP}, {name: tcp, port: 53}, {name: metrics, port: %d}]}}`, cacheAddrs[0], webPort)
 }
 
-func (u *usual) createGateway(name, spec, ingress string) {
+func (u *usual) createGateway(name string, nodePort int, spec, ingress string) {
 	u.request(http.MethodPost, apiServices, `{metadata: {name: %s}, spec: {type: LoadBalancer, ipFamilyPolicy: RequireDualStack, selector: {role: gateway},
-  ports: [{port: 80, targetPort: %d}], %s}}`, name, webPort, spec)
+  ports: [{port: 80, targetPort: %d, nodePort: %d}], %s}}`, name, webPort, nodePort, spec)
 	u.request(http.MethodPatch, apiServices+"/"+name+"/status", "status: {loadBalancer: {ingress: [%s]}}", ingress)
 
 	for i, family := range []string{"IPv4", "IPv6"} {
@@ -94,7 +96,8 @@ func (u *usual) setBackends(service string, backends ...host) {
 	}
 }
 
-// startDNSCache gives n1 the device and the netfilter rules of NodeLocal DNSCache. Every name has the address of the outside host.
+// startDNSCache gives n1 the device and the netfilter rules of NodeLocal DNSCache. The name gateway.test has
+// the addresses of the load balancer, and every other name that of the outside host.
 func (c *cluster) startDNSCache() {
 	c.sh("n1", `ip link add nodelocaldns type bridge; ip address add %s dev nodelocaldns; ip address add %s dev nodelocaldns
 		nft 'table ip cache {
@@ -106,6 +109,13 @@ func (c *cluster) startDNSCache() {
 		reply := new(dns.Msg).SetReply(query)
 		header := dns.RR_Header{Name: query.Question[0].Name, Rrtype: dns.TypeA, Class: dns.ClassINET, Ttl: 60}
 		reply.Answer = []dns.RR{&dns.A{Hdr: header, A: outside.addrs[0].AsSlice()}}
+		if header.Name == "gateway.test." {
+			reply.Answer = []dns.RR{&dns.A{Hdr: header, A: gatewayAddrs[0].AsSlice()}}
+			if query.Question[0].Qtype == dns.TypeAAAA {
+				header.Rrtype = dns.TypeAAAA
+				reply.Answer = []dns.RR{&dns.AAAA{Hdr: header, AAAA: gatewayAddrs[1].AsSlice()}}
+			}
+		}
 		_ = w.WriteMsg(reply)
 	})
 	for _, addr := range cacheAddrs {
@@ -149,14 +159,6 @@ func (u *usual) inEach(check func(*cluster)) {
 	all.Wait()
 }
 
-func (u *usual) besideKubeProxy(check func(*cluster)) {
-	u.inEach(func(c *cluster) {
-		if c.hasKubeProxy() {
-			check(c)
-		}
-	})
-}
-
 func (u *usual) passes(c *cluster, err error) bool { return assert.NoError(u, err, c.name) }
 
 func (u *usual) fails(c *cluster, err error, text string) { assert.ErrorContains(u, err, text, c.name) }
@@ -189,32 +191,47 @@ func (c *cluster) weirOnFirstNode(command string) string {
 	return string(out)
 }
 
-func (c *cluster) get(from host, to netip.Addr, port uint16, path string) error {
-	return c.netns(from.name).Do(func() error {
-		conn, err := net.DialTimeout("tcp", netip.AddrPortFrom(to, port).String(), usualTimeout)
-		if err != nil {
-			return err
-		}
-		defer func() { _ = conn.Close() }()
-
-		_ = conn.SetDeadline(time.Now().Add(usualTimeout))
-		_, _ = fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: shop.test\r\n\r\n", path) // the read fails too
-		status, err := bufio.NewReader(conn).ReadString('\n')
-		if err == nil && !strings.Contains(status, " 200 ") {
-			return fmt.Errorf("%s to %s: %s", from, to, status)
-		}
+func (c *cluster) dial(from host, to netip.AddrPort) (conn net.Conn, err error) {
+	err = c.netns(from.name).Do(func() (err error) {
+		conn, err = net.DialTimeout("tcp", to.String(), usualTimeout)
 		return err
 	})
+	return conn, err
+}
+
+func (c *cluster) get(from host, to netip.Addr, port uint16, path string) error {
+	conn, err := c.dial(from, netip.AddrPortFrom(to, port))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }()
+	return ask(conn, path)
+}
+
+// ask makes an HTTP request.
+func ask(conn net.Conn, path string) error {
+	_ = conn.SetDeadline(time.Now().Add(usualTimeout))
+	_, _ = fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: shop.test\r\n\r\n", path) // the read fails too
+	status, err := bufio.NewReader(conn).ReadString('\n')
+	if err == nil && !strings.Contains(status, " 200 ") {
+		return fmt.Errorf("%s to %s: %s", conn.LocalAddr(), conn.RemoteAddr(), status)
+	}
+	return err
 }
 
 // lookUp asks from the pod a1.
 func (c *cluster) lookUp(network string, server netip.Addr, name string) error {
 	return c.netns(pods[0].name).Do(func() error {
 		resolver := dns.Client{Net: network, Timeout: usualTimeout}
-		reply, _, err := resolver.Exchange(new(dns.Msg).SetQuestion(name+".", dns.TypeA), server.String()+":53")
-		if err == nil && reply.Rcode != dns.RcodeSuccess {
-			return errors.New(dns.RcodeToString[reply.Rcode])
+		for _, kind := range []uint16{dns.TypeA, dns.TypeAAAA} {
+			reply, _, err := resolver.Exchange(new(dns.Msg).SetQuestion(name+".", kind), server.String()+":53")
+			if err != nil {
+				return err
+			}
+			if reply.Rcode != dns.RcodeSuccess {
+				return errors.New(dns.RcodeToString[reply.Rcode])
+			}
 		}
-		return err
+		return nil
 	})
 }

@@ -49,6 +49,11 @@ func TestNoApplicationCanTellWeirFromPlainLinux(t *testing.T) {
 	}
 	w := startTwin(t, bin, *modeNames)
 	w.addVPN()
+	w.eachCluster(func(c *cluster) {
+		if !c.isPlain() && !c.audits() {
+			c.denyEgress()
+		}
+	})
 	if *only < 0 {
 		w.playRound(icmpScenarios(), false)
 	}
@@ -60,6 +65,8 @@ func TestNoApplicationCanTellWeirFromPlainLinux(t *testing.T) {
 			s := newScenario(seed, i, *maxIdle)
 			if i%4 == 0 {
 				s.useVPN()
+			} else if i%8 == 2 {
+				s.callUnderDeny()
 			}
 			if *only < 0 || *only == i {
 				scenarios = append(scenarios, s)
@@ -78,9 +85,9 @@ func TestFlowsThatTheLastReleaseOpenedSurviveTheUpgrade(t *testing.T) {
 	w := startTwin(t, box.FormerBinaries(t, releases[len(releases)-1]), "tunnel,native+kube-proxy")
 	var scenarios []*scenario
 	for _, transport := range []transport{tcp, connectedUDP} {
-		for i, kind := range []way{direct, clusterIP, nodePort1, loadBalancer, hostPort} {
+		for i, kind := range []way{direct, clusterIP, nodePort1, nodePort2, loadBalancer, nodePort1, loadBalancer, hostPort} {
 			for k, backend := range pods[:3] {
-				client := map[bool]host{true: pods[0], false: outside}[i < 2]
+				client := map[bool]host{true: pods[0], false: outside}[i < 5]
 				scenarios = append(scenarios, &scenario{family: (i + k) % 2, client: client, backends: []host{backend}, ways: []way{kind},
 					transport: transport, pool: 1, burst: 1, size: 16, ending: clientClose, bound: true})
 			}
@@ -339,6 +346,11 @@ func (w *twin) faults(p *play) (text string, intentions []string) {
 	modes := map[string][]string{}
 	for _, c := range p.clients {
 		linux := p.clients[w.indexOf(c.cluster.reference())]
+		for _, s := range c.deniedAnswers() {
+			if fault := fmt.Sprintf("a denied backend answers %s, by way %d (%s)", s.when, s.way+1, p.address(s.way)); p.expectsDrops(c.cluster.mode) {
+				modes[fault] = append(modes[fault], c.cluster.name)
+			}
+		}
 		for _, d := range differences(p.scenario, c.cluster.mode, linux.seen, c.seen) {
 			if name := d.intention(); name != "" {
 				intentions = append(intentions, name)
@@ -364,6 +376,7 @@ func (w *twin) judge(p *play) {
 		w.counts["intended: "+name]++
 	}
 	w.counts["scenarios"]++
+	w.counts["ways to a denied backend that work on Linux"] += len(p.clients[0].deniedAnswers())
 	for s, results := range p.clients[0].seen {
 		if s.what == openFlows || s.what == newFlows {
 			w.counts["results on Linux"]++
