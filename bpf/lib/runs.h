@@ -9,6 +9,14 @@
 
 #define LB_INDEX_BITS 16 /* of the index of a backend */
 
+/* The bits of lb_service.affinity. LISTED_* mark the entries of exposed.h; the highest byte is also
+ * what the protocol in their key differs by. */
+#define AFFINITY_SECONDS 0xfffff
+#define LISTED_NODE_PORT (1u << 20)    /* the key has the address 0 */
+#define LISTED_GUARDED   (1u << 21)    /* the frontend has source ranges */
+#define LISTED_RANGES    (0x20u << 24) /* the entry lists those ranges */
+#define LISTED_EXPOSED   (0x40u << 24)
+
 /* The search for the backend of a flow. */
 struct lb_choice {
 	struct lb_service service;

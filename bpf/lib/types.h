@@ -243,15 +243,9 @@ struct lb_addr {
 struct lb_service {
 	__u64 run;      /* names one list of backends, which never changes */
 	__u32 count;    /* of the backends */
-	__u32 affinity; /* seconds for which a client keeps its backend; 0: it does not. Above them, LISTED_* */
+	__u32 affinity; /* seconds for which a client keeps its backend; 0: it does not. Above them, LISTED_* of runs.h */
 	__u64 owner;    /* hash of the Service's namespace and name; only the agent reads it */
 };
-/* For the entries of exposed.h. The highest byte is also what their protocol differs by. */
-#define AFFINITY_SECONDS 0xfffff
-#define LISTED_NODE_PORT (1u << 20)    /* the key has the address 0 */
-#define LISTED_GUARDED   (1u << 21)    /* the frontend has source ranges */
-#define LISTED_RANGES    (0x20u << 24) /* the entry lists those ranges */
-#define LISTED_EXPOSED   (0x40u << 24)
 
 /* weir_backends: HASH, to struct lb_addr. A run is sorted by address, then by port. */
 struct lb_backend_key {

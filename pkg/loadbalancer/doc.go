@@ -4,7 +4,7 @@
 //
 // Plan turns Services, their EndpointSlices and pods into frontends with backends. Each
 // backend that is not used, and each field that has no effect, comes with its reason. expose.go adds
-// the frontends for outside clients, and Maglev spreads their flows in the same way on all nodes.
+// the load balancers, external IPs and node ports for pods and outside clients, and Maglev spreads their flows in the same way on all nodes.
 // A Planner keeps the plans of a changing cluster, and plans only the Services that a change concerns.
 //
 // # Neighbours

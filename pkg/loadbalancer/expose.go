@@ -73,7 +73,7 @@ func (p *planner) grantWish(s *Service, w, winner wish) {
 
 	switch {
 	case !p.Full || anyNode: // whoever serves the outside clients reports a conflict
-		if wins && !(p.Full && p.isTunnel(at.Proto, at.Addr.Port())) {
+		if wins && (!p.Full || !p.isTunnel(at.Proto, at.Addr.Port())) {
 			s.expose(w.Frontend)
 		}
 	case p.nodeAt.has(at.Addr.Addr()) && p.isTunnel(at.Proto, at.Addr.Port()):

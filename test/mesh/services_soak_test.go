@@ -26,8 +26,8 @@ type twins struct {
 	near, far  *pod // in east and in west
 
 	balanced  client // a pod, at the cluster IPs
-	kubeProxy client // the same pod, at the node ports
-	imported  client // the same pod, at the addresses of the ServiceImport
+	kubeProxy client // an outside host, at the node ports
+	imported  client // the pod, at the addresses of the ServiceImport
 }
 
 func TestServicesFailOverAsWithKubeProxy(t *testing.T) {
@@ -74,7 +74,7 @@ func startTwins(t *testing.T, mode mode) *twins {
 	}
 	w.west.serveFront(w.far)
 	w.balanced = clientOf("Weir", web.Netns, 80, w.east.serveFront(w.near).Spec.ClusterIPs...)
-	w.kubeProxy = clientOf("kube-proxy", web.Netns, 30080, node.Uplink[0].String(), node.Uplink[1].String())
+	w.kubeProxy = clientOf("kube-proxy", w.Record.Hosts[0].Netns, 30080, node.Uplink[0].String(), node.Uplink[1].String())
 	w.imported = client{name: "the ServiceImport", from: web.Netns}
 	return w
 }

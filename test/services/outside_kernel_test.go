@@ -100,10 +100,11 @@ func (s *site) backendsEverywhere() {
 func (s *site) insideClients() {
 	s.service("", s.far)
 	s.reach(s.allKinds(s.near), s.far, s.near.addrs)
-	s.reach(ways(s.third, balancer, servicePort), s.far, s.third.addrs)
+	s.reach(s.allKinds(s.third), s.far, s.third.addrs)
 	s.reach(slices.Concat(s.allKinds(s.n1), ways(s.n1, pair{netip.MustParseAddr("127.0.0.1")}, nodePort)), s.far, s.n1.addrs)
-	for _, from := range []end{s.third, s.far, s.n2} { // these pass the node port of n1
-		s.reach(ways(from, s.n1.addrs, nodePort), s.far, forwarded)
+	s.reach(ways(s.n2, s.n1.addrs, nodePort), s.far, forwarded)
+	s.reach(ways(s.far, s.n1.addrs, nodePort), s.far, pair{netip.MustParseAddr("169.254.42.1"), netip.MustParseAddr("fd57:6569:72::1")})
+	for _, from := range []end{s.third, s.far, s.n2} {
 		s.reach(ways(from, s.n1.addrs, hostPort), s.near, from.addrs)
 	}
 }

@@ -194,13 +194,15 @@ func (l *whyLab) play() {
 	}
 }
 
-// allowOnlyFrontends lets a pod reach its node, but not the neighbour to which netfilter then leads it.
+// allowOnlyFrontends lets a pod reach its node, but not the neighbour behind the node's ports. That is enough only for a node port.
 func (l *whyLab) allowOnlyFrontends() {
 	l.connections = l.connections[connectionsPerLab:]
 	subject := "app=" + l.labels[pods[1].name]["app"]
 	l.apply(objectsOf([]testPolicy{{name: "p0", cilium: true, egress: true, subject: subject, allow: []testRule{{peers: []string{"host"}}}}}))
 	for _, s := range l.sites {
-		assert.NotEmpty(l.t, l.compareVerdicts(s), s.name)
+		drops := l.compareVerdicts(s)
+		assert.Equal(l.t, !s.isChained(), drops[l.connections[0]] != nil, "%s: the host port", s.name) // the other plugin masquerades the pod
+		assert.Nil(l.t, drops[l.connections[1]], "%s: the node port", s.name)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/weirnet/weir/pkg/workload"
 )
 
-// The flags LISTED_* of bpf/lib/types.h, which lie above the seconds of an affinity.
+// The flags LISTED_* of bpf/lib/runs.h, which lie above the seconds of an affinity.
 const (
 	affinitySeconds = 1<<20 - 1
 	listedNodePort  = 1 << 20
