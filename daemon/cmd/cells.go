@@ -116,7 +116,6 @@ func (c *Config) node(boot string) nodecell.Config {
 		IPv4: upkeep.Pool{Setting: "ipv4-pool", Prefix: c.pool.v4, Gateway: c.pool.gw4}, IPv6: upkeep.Pool{Setting: "ipv6-pool", Prefix: c.pool.v6, Gateway: c.pool.gw6},
 		RouteTable: c.RouteTable, LeaseExpiry: c.LeaseExpiry, Check: c.NodeCheck, DatapathCheck: c.PolicyCheck, AllowOverlap: c.AllowPoolOverlap, AcceptForward: c.AcceptForward,
 		Routing: c.cluster, RouterPods: c.routers, Probe: c.NodeProbe, Chained: c.chained.On, OpenKeyExchange: c.openKeyExchange,
-		ServiceAddresses: c.exposure.serviceAddresses,
 	}
 }
 

@@ -32,7 +32,7 @@ func (c *Config) clusterFlags(fs *pflag.FlagSet) {
 	fs.StringSliceVar(&c.podCIDRs, "pod-cidrs", nil, "prefixes of all pods of the cluster, beside spec.podCIDRs of the Node objects; an address in them that no known pod has is unknown-pod, not world")
 	fs.StringSliceVar(&c.routerPods, "router-pods", nil, "prefixes that a pod may send from and that are routed to it, each as NAMESPACE/POD=PREFIX or NAMESPACE/KIND/NAME=PREFIX, such as vpn/deployment/gateway=10.8.0.0/24; the same on all nodes")
 	fs.StringSliceVar(&c.ServiceCIDRs, "service-cidrs", nil, "prefixes of the cluster IPs that Weir balances for pods, such as 10.96.0.0/12; those of an API server are added; empty: Weir balances no Services; weir config set changes it at run time")
-	fs.StringVar(&c.Replacement, "kube-proxy-replacement", "pods", "the clients for which Weir balances Services: pods (only the cluster IPs; kube-proxy may do the rest) or full (also node ports, load balancers, external IPs and host ports; it turns --socket-lb on)")
+	fs.StringVar(&c.Replacement, "kube-proxy-replacement", "pods", "the clients for which Weir balances Services: pods (kube-proxy may serve the others) or full (also outside clients, and host ports; it turns --socket-lb on)")
 	c.exposure.flags(fs)
 	c.egress.flags(fs)
 	fs.BoolVar(&c.SocketLB, "socket-lb", false, "balance Services for the node's own processes and hostNetwork pods too, by hooks on their sockets; not needed beside kube-proxy")

@@ -20,7 +20,6 @@ type exposure struct {
 	healthPort                     uint16
 	announceTable                  route.Table
 	speaker                        bool
-	serviceAddresses               bool
 }
 
 func (e *exposure) flags(fs *pflag.FlagSet) {
@@ -41,8 +40,6 @@ func (e *exposure) flags(fs *pflag.FlagSet) {
 		"routing table that gets a route for each load balancer address that this node can serve, for a routing daemon to announce; 0: none")
 	fs.BoolVar(&e.speaker, "speaker", false,
 		"tell weir-speaker which addresses this node serves, and show its announcements; the chart value loadBalancer.enabled sets it")
-	fs.BoolVar(&e.serviceAddresses, "allow-service-addresses", true,
-		"let an egress rule that allows all backends of a Service also allow its load balancer addresses, and for DNS the node's cache")
 }
 
 func (e *exposure) validate() (err error) {

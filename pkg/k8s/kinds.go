@@ -14,6 +14,7 @@ import (
 	"github.com/weirnet/weir/internal/learning"
 	"github.com/weirnet/weir/internal/mesh/servicemark"
 	"github.com/weirnet/weir/internal/objects"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // kind says where the server has the objects of a kind, and how they are read.
@@ -104,7 +105,7 @@ func (k kind) read(version string, object []byte) (metadata, string, error) {
 
 func readsAnnotation(key string) bool {
 	return strings.HasPrefix(key, "weir.dev/") || key == "kubernetes.io/ingress-bandwidth" || key == "kubernetes.io/egress-bandwidth" ||
-		key == objects.ForwardingAnnotation || key == egress.FailoverAnnotation || key == learning.Annotation ||
+		key == objects.ForwardingAnnotation || key == workload.SourceRangesAnnotation || key == egress.FailoverAnnotation || key == learning.Annotation ||
 		key == servicemark.StandbyAnnotation || slices.Contains(objects.TunnelAnnotations, key)
 }
 

@@ -77,6 +77,7 @@ type Reporter struct {
 	Maps         *pinned.Maps
 	Explainer    why.Explainer
 	Masquerading *masquerade.Watcher
+	Frontends    Frontends
 }
 
 // group stands for connections that differ only in the client's port.
@@ -87,6 +88,9 @@ type group struct {
 	outside, proxied bool
 	forwarded        bool // as in ctmap.Flow
 	hidden, exempt   bool // kube-proxy may hide the client; the programs know that
+
+	called   netip.AddrPort // the exposed frontend that leads to the server, if any
+	presumed bool           // the server is only one of its backends
 }
 
 // Disruptions judges the node's open connections by the policies in force.
@@ -98,7 +102,7 @@ func (r Reporter) Disruptions(ctx context.Context) ([]gen.Disruption, error) {
 
 	counts := map[gen.Disruption]int{}
 	for g, count := range groups {
-		e, err := r.explain(g)
+		e, err := r.explainCall(g)
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return nil, err
 		}
@@ -152,7 +156,7 @@ func (r Reporter) groups() (map[group]int, error) {
 			hidden:    r.Masquerading.HidesPod(c),
 			exempt:    flow.Exempt,
 		}
-		groups[g]++
+		groups[r.throughFrontend(g, c)]++
 	}
 	return groups, errors.Join(err, unread)
 }

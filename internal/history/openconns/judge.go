@@ -21,6 +21,7 @@ func (l *Lister) verdicts(g group, opened time.Time) []flow.Flow {
 	case untranslated && len(backends) == 0:
 		return nil
 	case untranslated:
+		g.called = g.server.Addr
 		g.server.Addr = backends[0]
 		g.service = true
 		g.presumed = true
@@ -55,10 +56,13 @@ func (l *Lister) judge(g group, opened time.Time) (verdicts []flow.Flow) {
 			continue
 		}
 
-		decision := policytypes.Decision{Verdict: policytypes.Allow}
+		e, decision := e, policytypes.Decision{Verdict: policytypes.Allow}
 		if !toItself {
 			realized := policy.MapState(end.RealizedPolicy)
 			decision = realized.Decide(end.direction, end.peer.Identity, end.peer.PrefixIdentity, e.Protocol, port)
+		}
+		if end.direction == policytypes.Egress {
+			e, decision = l.byCalledAddress(g, end.Row, e, decision)
 		}
 
 		e.Endpoint = end.ID

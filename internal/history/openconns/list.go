@@ -30,12 +30,16 @@ type Lister struct {
 	Chained   bool
 	// BackendsOf returns false if there is no such frontend.
 	BackendsOf func(workload.Frontend) ([]netip.AddrPort, bool)
+	// Exposes reports whether a frontend is a load balancer, an external IP or a node port.
+	Exposes func(workload.Frontend) bool
 	// RuleAfterLookup returns the rule that allows an audited flow by its DNS name, or 0.
 	RuleAfterLookup func(*flow.Flow) policytypes.RuleID
 }
 
 // group stands for connections that differ only in the client's port.
 type group struct {
+	called netip.AddrPort // the frontend that leads to the server, if that is known
+
 	client                     netip.Addr
 	server                     workload.Frontend
 	named                      identity.NumericIdentity
@@ -127,6 +131,11 @@ func (l *Lister) groups(calls Calls) (map[group]uint32, error) {
 		g.proxied = f.Leg == ctmap.Client
 		g.service = f.Service || actual != seen
 		g.presumed = f.Presumed && actual == seen
+		if actual != seen {
+			g.called = seen.To
+		} else if f.Service {
+			g.called = l.services().Called(seen)
+		}
 		groups[g] = max(groups[g], f.Opened)
 		return true
 	})

@@ -140,7 +140,7 @@ func (c Config) newHandlers(m asked, explainer why.Explainer, denials *opendenia
 	if c.Chained { // an ADD takes no lease
 		shown.AwaitPod, shown.FixedAudit = leases.AwaitPod, true
 		leases.AwaitPod = func(context.Context, gen.PodRef) error { return foreign.NotChained() }
-		disruptions = impact.Reporter{Maps: m.Maps, Explainer: explainer, Masquerading: m.Masquerading}.Disruptions
+		disruptions = impact.Reporter{Maps: m.Maps, Explainer: explainer, Masquerading: m.Masquerading, Frontends: m.Balancer}.Disruptions
 	}
 	state := func() api.State {
 		s := m.state()

@@ -59,8 +59,6 @@ type Config struct {
 	Probe         time.Duration // how often other nodes are probed; 0: never
 	Chained       bool          // another plugin connects the pods
 
-	ServiceAddresses bool // the setting allow-service-addresses
-
 	// OpenKeyExchange is called if the node has encryption. One that is off may have no exchange.
 	OpenKeyExchange func() (encryption.Exchange, error)
 }
