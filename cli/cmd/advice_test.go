@@ -144,14 +144,14 @@ var adviceCases = []adviceCase{
 		assert.NotContains(s, output, "reads them")
 		assert.Contains(s, output, "stays open: NetworkPolicy shop/all allows everybody")
 	}},
-	{"a load balancer by its address", []string{"as --live does while they run"}, func(s *adviceScene) {
+	{"a load balancer by its address", []string{"--live adds those rules"}, func(s *adviceScene) {
 		balancer := reservedPeer("192.0.2.21", "world-ipv4")
 		balancer.Service = "edge/public"
-		s.saw(verdictsOf(adviceWeb, balancer, 80))
+		s.saw(verdictsOf(adviceWeb, balancer, 80), verdictsOf(reservedPeer("172.18.0.2", "remote-node"), sceneApp("edge/gw"), 8080))
 		s.objects = sceneDeployment("shop/web", "") + sceneDeployment("edge/gw", "") + `---
 {kind: Service, metadata: {name: public, namespace: edge}, status: {loadBalancer: {ingress: [{ip: 192.0.2.21}]}},
-  spec: {type: LoadBalancer, externalTrafficPolicy: Local, selector: {app: gw}, ports: [{port: 80, targetPort: 8080}]}}`
-		flags := s.advised(s.suggest(), `allow these too, as (--\w+) does`)
+  spec: {type: LoadBalancer, selector: {app: gw}, ports: [{port: 80, targetPort: 8080}]}}`
+		flags := s.advised(s.suggest(), `calling pods; (--\w+) adds those rules`)
 		require.False(s, s.allows(adviceWeb, sceneApp("edge/gw"), 8080))
 
 		assert.NotContains(s, s.suggest(flags...), "allowed by its address")

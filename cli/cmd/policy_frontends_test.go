@@ -1,7 +1,6 @@
 package cmd
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -31,12 +30,12 @@ func TestTheAddressesOfAServiceChangeAVerdictOnlyIfTheInputInstallsWeir(t *testi
 
 	policySays(t, "explain web svc:kube-dns:53/UDP", exitOK, dependsOnPlugin, "DNS cache at 169.254.25.10")
 	policySays(t, "explain web 169.254.25.10:53/UDP", exitNo, dependsOnPlugin, "Service kube-system/kube-dns")
-	policySays(t, "explain web 192.0.2.20:80", exitNo, dependsOnPlugin, "egress[1]", "Service default/db")
-	policySays(t, "lint .", exitOK, "WL307", "169.254.25.10", "192.0.2.20", dependsOnPlugin, "0 findings, 2 notes")
+	policySays(t, "explain web 192.0.2.20:80", exitNo, dependsOnPlugin, "Weir judges the backends of svc:default/db:80/TCP, with the verdict allow")
+	policySays(t, "lint .", exitOK, "WL307", "169.254.25.10", dependsOnPlugin, "0 findings, 1 note")
 
 	write(t, "weir.yaml", weirDaemonSet)
 	out := policySays(t, "explain web 169.254.25.10:53/UDP", exitOK, "egress[0]", "Service kube-system/kube-dns") +
-		policySays(t, "explain web 192.0.2.20:80", exitOK, "egress[1]", "Service default/db") +
+		policySays(t, "explain web 192.0.2.20:80", exitOK, "egress[1]", "default/db 8080/TCP") +
 		policySays(t, "explain web 192.0.2.20:8080", exitNo) +
 		policySays(t, "lint .", exitOK, "WL307")
 	require.NotContains(t, out, dependsOnPlugin)
@@ -87,24 +86,21 @@ func rulesOfWeb(rules string) string {
 	return `{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: web}, spec: {endpointSelector: {matchLabels: {app: web}}, ` + rules + `}}`
 }
 
-func weirWithSetting(setting string) string {
-	return weirDaemonSet + "\n---\n{apiVersion: v1, kind: ConfigMap, metadata: {name: weir, namespace: kube-system}, data: {weir.yaml: '" + setting + "'}}"
-}
-
 var localDB = strings.Replace(publicDB, "type:", "externalTrafficPolicy: Local, type:", 1)
 
-func TestRulesForSomeBackendsAllowALoadBalancerTogether(t *testing.T) {
-	const canary = `{apiVersion: v1, kind: Pod, metadata: {name: canary, labels: {app: db, track: canary}}}`
-	const toStable = `{toEndpoints: [{matchExpressions: [{key: track, operator: DoesNotExist}]}]}`
-	const toCanary = `toEndpoints: [{matchLabels: {track: canary}}]`
-	const onlyGET = `toPorts: [{ports: [{port: "8080", protocol: TCP}], rules: {http: [{method: GET}]}}]`
+func TestRulesForSomeNameServersAllowTheCacheTogether(t *testing.T) {
+	const canary = `{apiVersion: v1, kind: Pod, metadata: {name: canary, namespace: kube-system, labels: {k8s-app: kube-dns, track: canary}}}`
+	const inSystem = `matchLabels: {io.kubernetes.pod.namespace: kube-system}`
+	const toStable = `{toEndpoints: [{` + inSystem + `, matchExpressions: [{key: track, operator: DoesNotExist}]}]}`
+	const toCanary = `toEndpoints: [{` + inSystem + `, matchExpressions: [{key: track, operator: Exists}]}]`
+	const oneName = `toPorts: [{ports: [{port: "53", protocol: UDP}], rules: {dns: [{matchName: example.com}]}}]`
 
 	inWeirCluster(t, "canary.yaml", canary, "policy.yaml", rulesOfWeb("egress: ["+toStable+", {"+toCanary+"}]"))
-	policySays(t, "explain -f new web 192.0.2.20:80", exitOK)
+	policySays(t, "explain -f new web 169.254.25.10:53/UDP", exitOK)
 
-	for _, rules := range []string{toStable, toStable + ", {" + toCanary + ", " + onlyGET + "}"} {
+	for _, rules := range []string{toStable, toStable + ", {" + toCanary + ", " + oneName + "}"} {
 		write(t, "new/policy.yaml", rulesOfWeb("egress: ["+rules+"]"))
-		policySays(t, "explain -f new web 192.0.2.20:80", exitNo)
+		policySays(t, "explain -f new web 169.254.25.10:53/UDP", exitNo)
 		lintNotes(t, "do not allow all backends alike")
 	}
 }
@@ -115,53 +111,11 @@ func lintNotes(t *testing.T, reason string) {
 	require.Regexp(t, "WL310.*"+reason, out)
 }
 
-func TestABackendThatAdmitsOnlyPodsDeniesThemBehindItsLoadBalancer(t *testing.T) {
-	inWeirCluster(t, "db.yaml", dbPolicy("ingress: [{from: [{podSelector: {}}]}]"))
-	policySays(t, "explain -f new web 192.0.2.20:80", exitNo, "unknown", "hides the client")
-	policySays(t, "diff old new", exitNo, "through the load balancer at 192.0.2.20: allow becomes deny")
-	lintNotes(t, "forwarded client")
-
-	write(t, "new/service.yaml", localDB)
-	policySays(t, "explain -f new web 192.0.2.20:80", exitOK)
-	require.NotContains(t, policySays(t, "lint new", exitOK), "WL310")
-}
-
-func TestARuleForTheAddressOfALocalLoadBalancerIsNotEnough(t *testing.T) {
-	inWeirCluster(t, "policy.yaml", rulesOfWeb("egress: [{toCIDR: [192.0.2.20/32]}]"))
-	policySays(t, "explain -f new web 192.0.2.20:80", exitOK)
-
-	write(t, "new/service.yaml", localDB)
-	policySays(t, "explain -f new web 192.0.2.20:80", exitNo, "unknown", "on the node of default/db")
-	policySays(t, "diff old new", exitNo, "192.0.2.20: allow becomes partly allow")
-	lintNotes(t, "on the node of a backend")
-}
-
-func TestLintNamesALoadBalancerThatBypassesADeny(t *testing.T) {
-	inWeirCluster(t, "policy.yaml", rulesOfWeb("egress: [{toEntities: [all]}], egressDeny: [{toEndpoints: [{matchLabels: {app: db}}]}]"))
-	lintNotes(t, "stays reachable through the load balancer at 192.0.2.20")
-}
-
 func TestADenyForTheHostCutsTheDNSCache(t *testing.T) {
 	inWeirCluster(t, "deny.yaml", rulesOfWeb("egressDeny: [{toEntities: [host]}]"))
 	policySays(t, "diff old new", exitNo, "DNS cache at 169.254.25.10: allow becomes deny", "egressDeny[0]")
 	policySays(t, "diff new new", exitOK)
 	lintNotes(t, "denies the node's DNS cache")
-}
-
-func TestAgentsThatExtendNoRuleKeepTheAddressesOfAServiceClosed(t *testing.T) {
-	for name, weir := range map[string]string{
-		"by their settings": weirWithSetting("allow-service-addresses: false"),
-		"by their version":  strings.Replace(weirDaemonSet, "hostNetwork:", "containers: [{name: agent, image: 'weir:0.5.0'}], hostNetwork:", 1),
-	} {
-		t.Run(name, func(t *testing.T) {
-			inWeirCluster(t, "weir.yaml", weir)
-			policySays(t, "explain -f new web 192.0.2.20:80", exitNo)
-			policySays(t, "explain -f new web svc:kube-dns:53/UDP", exitNo, "DNS cache")
-			policySays(t, "lint new", exitOK, "WL307", "the installed Weir denies")
-			policySays(t, "diff old new", exitNo, "169.254.25.10", "192.0.2.20", "allow becomes deny")
-			policySays(t, "diff new old", exitNo, "deny becomes allow")
-		})
-	}
 }
 
 func TestADiffShowsTheClientsThatATrafficPolicyCuts(t *testing.T) {
@@ -172,23 +126,11 @@ func TestADiffShowsTheClientsThatATrafficPolicyCuts(t *testing.T) {
 	policySays(t, "diff old new", exitNo, "198.51.100.0/24 -> svc:default/db:80/TCP", "allow becomes deny")
 }
 
-func TestAnAddressThatWeirTranslatesGetsTheVerdictOfItsBackends(t *testing.T) {
-	inWeirCluster(t,
-		"service.yaml", strings.Replace(publicDB, "type:", "clusterIP: 10.96.0.20, type:", 1),
-		"db.yaml", dbPolicy("ingress: [{from: [{podSelector: {}}]}]"),
-		"weir.yaml", weirWithSetting("kube-proxy-replacement: full"))
-	policySays(t, "explain -f new web 10.96.0.20:80", exitOK, "default/db 8080/TCP")
-	policySays(t, "explain -f new web 192.0.2.20:80", exitOK, "default/db 8080/TCP")
-}
-
 func TestTheHintForALoadBalancerNamesThePortThatTheRuleNeeds(t *testing.T) {
-	const wrongPort = `toPorts: [{ports: [{port: "%s", protocol: TCP}]}]`
-	inWeirCluster(t, "policy.yaml", rulesOfWeb("egress: [{toEndpoints: [{matchLabels: {app: db}}], "+fmt.Sprintf(wrongPort, "80")+"}]"))
+	const wrongPort = `toPorts: [{ports: [{port: "80", protocol: TCP}]}]`
+	inWeirCluster(t, "policy.yaml", rulesOfWeb("egress: [{toEndpoints: [{matchLabels: {app: db}}], "+wrongPort+"}]"))
 	out := policySays(t, "explain -f new web 192.0.2.20:80", exitNo, "would be allowed with port 8080/TCP")
 	require.NotContains(t, out, "with port 80/TCP")
-
-	write(t, "new/policy.yaml", rulesOfWeb("egress: [{toCIDR: [192.0.2.20/32], "+fmt.Sprintf(wrongPort, "8080")+"}]"))
-	policySays(t, "explain -f new web 192.0.2.20:80", exitNo, "would be allowed with port 80/TCP")
 }
 
 func TestAnOutsideClientOfALoadBalancerIsReferredToItsService(t *testing.T) {

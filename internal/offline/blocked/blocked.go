@@ -28,6 +28,7 @@ func Judge(all []*traffic.Connection, s simulate.Sketch, visit func(*traffic.Con
 
 	s.Mode = types.ModeDefault
 	s.Engine = ""
+	s.Services = nil // the engine judges the ends that a row has
 	_, err := staged.Judge(all, s, visit)
 	return err
 }

@@ -19,7 +19,7 @@ import (
 func (inv *Inventory) Connections(r *history.Record) []*traffic.Connection {
 	rows := slices.Concat(r.Rows(), inv.otherBackends(r.Rows()), inv.otherOutsideBackends(r.Rows()))
 	all := traffic.Join(append(rows, inv.relabelled(rows)...))
-	inv.markRedirected(all)
+	all = inv.withRedirected(all)
 	if !slices.ContainsFunc(r.Nodes, func(n history.Coverage) bool { return n.HidesClients }) {
 		return all
 	}

@@ -23,6 +23,9 @@ func (q Check) enforcement() func(*traffic.Connection, end) bool {
 	closed := sync.OnceValue(func() traffic.Closed { return traffic.FindClosed(q.Record.Rows()) })
 
 	return func(c *traffic.Connection, e end) bool {
+		if c.Inferred {
+			return false
+		}
 		if hasPods[e.namespace] {
 			return !audited[e.namespace]
 		}

@@ -10,6 +10,8 @@ import (
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/inventory"
+	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/pkg/policy/k8s"
 )
 
 const agentWithFrontends = `
@@ -17,7 +19,8 @@ const agentWithFrontends = `
   spec: {containers: [{ports: [{containerPort: 8080, hostPort: 9020}]}]}}
 ---
 {apiVersion: v1, kind: Service, metadata: {name: agent, namespace: tools},
-  spec: {type: LoadBalancer, selector: {app: agent}, ports: [{port: 80, targetPort: 8080, nodePort: 30080}]}}
+  spec: {type: LoadBalancer, selector: {app: agent}, ports: [{port: 80, targetPort: 8080, nodePort: 30080}]},
+  status: {loadBalancer: {ingress: [{ip: 192.0.2.9}]}}}
 ---
 {apiVersion: v1, kind: Service, metadata: {name: manual, namespace: tools},
   spec: {type: LoadBalancer, ports: [{port: 80}]}, status: {loadBalancer: {ingress: [{ip: 192.0.2.10}]}}}
@@ -91,5 +94,39 @@ func TestACallThatAnotherNodeRedirectsIsJudgedAtEgressByItsFirstAddress(t *testi
 			}
 			require.Equal(t, c.cutPorts, fmt.Sprint(ports))
 		})
+	}
+}
+
+func TestABackendThatAdmitsOnlyNodesCutsThePodsBehindItsNodePort(t *testing.T) {
+	cluster, err := inventory.Read([]byte(agentWithFrontends))
+	require.NoError(t, err)
+
+	node := gen.EventPeer{IP: "192.0.2.2", Port: 30080, Labels: []string{"reserved:remote-node"}}
+	agent := gen.EventPeer{IP: "10.0.1.2", Port: 8080, Pod: "tools/agent", Workload: "Pod/agent"}
+	agent.Labels = []string{"k8s:app=agent", "k8s:io.kubernetes.pod.namespace=tools"}
+	record := recordOfWeb(t, []sighting{{at: gen.DirectionEgress, to: node}})
+	record.Nodes = []history.Coverage{{Modes: map[string]string{"shop": "enforce", "tools": "enforce"}}}
+	event := gen.Event{Time: record.Until, Verdict: gen.VerdictAllow, Direction: gen.DirectionIngress, Proto: "TCP", Source: node, Destination: agent}
+	arrival, _ := history.RowOf(&event, nil)
+	record.Add(arrival)
+
+	for entity, want := range map[string]string{"remote-node": "[shop/web cut in tools]", "all": "[]"} {
+		objects, err := k8s.Decode([]byte(`{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: agent, namespace: tools},
+  spec: {endpointSelector: {}, ingress: [{fromEntities: [`+entity+`]}]}}`), "agent.yaml")
+		require.NoError(t, err)
+		sketch := simulate.Sketch{Cluster: "default"}
+		sketch.Policies, err = k8s.TranslateAll(objects, k8s.Options{})
+		require.NoError(t, err)
+
+		check := Check{Record: record, Cluster: cluster, InForce: sketch, Staged: sketch}
+		check.StartedAt = func(inventory.Pod) time.Time { return time.Time{} }
+		r, err := check.Run()
+		require.NoError(t, err)
+
+		var lines []string
+		for _, d := range r.Disruptions {
+			lines = append(lines, d.From+" "+d.Effect+" in "+d.Namespace)
+		}
+		require.Equal(t, want, fmt.Sprint(lines))
 	}
 }

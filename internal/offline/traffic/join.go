@@ -19,9 +19,11 @@ type Connection struct {
 	ByLearning bool
 	// NeededSwitch says that an end has last let it pass only by the emergency switch.
 	NeededSwitch bool
-	// Redirected says that the client has called another node or a load balancer, which has led it to To.
-	// The client's policy judges only that call, which is a connection of its own.
+	// Redirected says that the client has called a node or a load balancer, which has led it to To.
+	// The client's policy is asked about that call, which is a connection of its own.
 	Redirected bool
+	// Inferred says that To has seen a node or a forwarded client, so no policy has judged these two ends yet.
+	Inferred bool
 }
 
 // Passed reports whether no end has always denied the connection.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/internal/offline/frontends"
+	"github.com/weirnet/weir/internal/service/standin"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/explain"
@@ -40,23 +41,19 @@ func (l *linter) frontends() {
 	}
 
 	doubt := ""
-	effect := "so Weir also allows"
 	fix := "if these addresses should stay closed, add a deny rule for them"
-	switch {
-	case l.world.Setup.Disabled:
-		effect = "but the installed Weir denies"
-		fix = "allow these addresses too, or let Weir do so: that needs version 0.6.0 and allow-service-addresses: true"
-	case !l.world.Setup.RunsWeir:
+	if l.world.Setup.RunsWeir {
+		l.closedCaches(c)
+	} else {
 		doubt = "; " + frontends.DependsOnPlugin
 		fix = "with another plugin, allow these addresses too"
 	}
 
-	l.detours(c)
 	opened, cut := l.openedStandIns(c), l.cutClients(c)
 	for _, p := range l.parts {
 		for _, r := range p.rules {
 			if list := opened.list(r.Ref); list != "" {
-				l.report(p, serviceAddress, p.rulePath(r), fix, "the rule allows the backends of a Service, %s %s%s", effect, list, doubt)
+				l.report(p, serviceAddress, p.rulePath(r), fix, "the rule allows the backends of a Service, so Weir also allows %s%s", list, doubt)
 			}
 			if list := cut.list(r.Ref); list != "" {
 				l.report(p, clientAddress, p.rulePath(r), frontends.KeepClients,
@@ -67,7 +64,7 @@ func (l *linter) frontends() {
 	}
 }
 
-// openedStandIns returns the frontends that a rule opens for a pod which could not reach them otherwise.
+// openedStandIns returns the DNS caches that a rule opens for a pod which could not reach them otherwise.
 func (l *linter) openedStandIns(c *cluster) byRule {
 	opened := byRule{}
 	for _, sp := range c.subjects {
@@ -83,7 +80,7 @@ func (l *linter) openedStandIns(c *cluster) byRule {
 				continue
 			}
 
-			q := explain.Question{From: explain.Peer{Policy: sp}, To: peerOf(c.End(addr))}
+			q := explain.Question{From: explain.Peer{Policy: sp}}
 			before := explain.Explain(frontends.ByAddress(c.Index, q, f)).Egress
 			after := explain.Explain(frontends.AsWeir(c.Index, q, f)).Egress
 			wasLimited := before.Verdict == types.Deny || before.Proxy != nil
@@ -124,6 +121,10 @@ func (l *linter) cutClients(c *cluster) byRule {
 		}
 	}
 	return cut
+}
+
+func describeWithService(f *standin.Frontend) string {
+	return frontends.Describe(f) + " (Service " + f.Service + ")"
 }
 
 func peerOf(e simulate.End) explain.Peer {

@@ -13,9 +13,9 @@
 //
 // # Rules
 //
-// Ends have their recorded labels, addresses and DNS names; only named ports come from the
-// folders. Both directions are judged, whichever node made the recording. A record that
-// cannot be judged is counted under its reason.
+// Ends have their recorded labels, addresses and DNS names; only named ports and the backends behind a
+// recorded load balancer or node port come from the folders. Both directions are judged, whichever node made
+// the recording. A record that cannot be judged is counted under its reason.
 //
 // # Try it
 //

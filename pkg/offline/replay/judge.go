@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/mesh/podname"
+	"github.com/weirnet/weir/internal/offline/frontends"
 	"github.com/weirnet/weir/internal/service/standin"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
@@ -29,13 +30,17 @@ type judge struct {
 	inMesh    func() []*types.Policy // those of all clusters, each limited to its own pods
 	hasPeers  bool                   // among the placed ends
 	byRelease []releaseSelector
-	standIns  map[netip.Addr]*standin.Set // by the address of the DNS cache, which may be zero
+	standIns  map[netip.Addr]*standin.Set // by the address of the DNS cache
+	frontends frontends.Table
+
+	onlyRecordedEnds bool // the caller knows no backend behind a recorded address, so its ingress is left out
 }
 
 func newJudge(s simulate.Sketch) *judge {
 	s.Filter = s.IdentityFilter()
 	j := &judge{sketch: s, ports: map[string]types.NamedPorts{}, byRelease: releaseSelectors(s.Policies)}
 	j.standIns = map[netip.Addr]*standin.Set{}
+	j.frontends = frontends.NewTable(s.Services)
 	j.inMesh = sync.OnceValue(s.MeshPolicies)
 	j.addPorts(s, "")
 	for _, peer := range s.Peers {
@@ -112,7 +117,23 @@ var (
 )
 
 // judge judges a connection between placed ends. The error says why that is not possible.
-func (j *judge) judge(c connection) (e explain.Explanation, err error) {
+func (j *judge) judge(c connection) (explain.Explanation, error) {
+	e, err := j.judgeAsRecorded(c)
+	if err != nil {
+		return e, err
+	}
+
+	backends, err := j.atBackends(c, e.Egress)
+	if len(backends) == 0 {
+		return e, err
+	}
+	return slices.MinFunc(backends, func(a, b explain.Explanation) int { return harm(verdictOf(a)) - harm(verdictOf(b)) }), nil
+}
+
+// harm sorts the worst verdict first.
+func harm(verdict string) int { return slices.Index([]string{"deny", "proxy", "allow"}, verdict) }
+
+func (j *judge) judgeAsRecorded(c connection) (e explain.Explanation, err error) {
 	names, err := c.to.allNames()
 	if err != nil {
 		return e, err
@@ -133,7 +154,9 @@ func (j *judge) judge(c connection) (e explain.Explanation, err error) {
 		q.From.PrefixIdentity, q.To.Policy = identity.ForwardedOf(c.from.addr), q.To.Policy.WithForwardedClients()
 	}
 	q.Proto, q.Port, q.Policies = c.proto, c.port, nil
-	q = j.withStandIn(q, c)
+	if c.toCache {
+		q = j.withDNSCache(q, c)
+	}
 	if q.Request, err = c.request.with(nil); err != nil {
 		return e, errRequest
 	}

@@ -45,7 +45,7 @@ type connection struct {
 	proto    types.Proto
 	port     uint16 // of ICMP the type
 	request  request
-	standIn  standInKind
+	toCache  bool // to is the DNS cache of the node
 }
 
 // request is zero for a plain connection.
@@ -130,7 +130,7 @@ func (r *Recording) connection(e *gen.Event) (c connection, err error) {
 	case c.proto.IsICMP():
 		c.port = uint16(e.IcmpType)
 	}
-	c.standIn = standInKindOf(history.AsksDNSCache(e), e.Destination.Service, e.Destination.Pod+e.Destination.Workload)
+	c.toCache = history.AsksDNSCache(e)
 	source, destination := e.Source, e.Destination
 	source.Pod, destination.Pod = podname.OfEvent(e)
 	if c.from, err = r.end(&source, history.Owner(source.Workload, e.Time)); err == nil {

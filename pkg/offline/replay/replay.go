@@ -102,8 +102,9 @@ func (r *Recording) Diff(old, now simulate.Sketch) (Result, error) {
 			}
 		}
 	}
-	harm := func(c Change) int { return slices.Index([]string{"deny", "proxy", "allow"}, c.New.Verdict) }
-	slices.SortStableFunc(out.Changes, func(a, b Change) int { return cmp.Or(harm(a)-harm(b), cmp.Compare(b.Count, a.Count)) })
+	slices.SortStableFunc(out.Changes, func(a, b Change) int {
+		return cmp.Or(harm(a.New.Verdict)-harm(b.New.Verdict), cmp.Compare(b.Count, a.Count))
+	})
 	out.Unjudged = slices.AppendSeq([]Unjudged{}, maps.Values(unjudged))
 	slices.SortFunc(out.Unjudged, func(a, b Unjudged) int { return cmp.Or(a.Line-b.Line, cmp.Compare(a.Reason, b.Reason)) })
 	return out, nil

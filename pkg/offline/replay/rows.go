@@ -63,7 +63,7 @@ func (r *Recording) addConnections(all []*traffic.Connection, unreadable func(*t
 		}
 
 		s := &sighting{connection: connection{from: from, to: to, proto: c.Protocol, port: c.Port}, count: 1, last: c.Last, row: c}
-		s.standIn = standInKindOf(c.AsksDNSCache(), c.Example.Service, c.To.Workload)
+		s.toCache = c.AsksDNSCache()
 		switch q := c.Request; q.Protocol {
 		case "HTTP":
 			s.request = request{method: q.Method, host: q.Name, path: q.Path}
@@ -91,6 +91,7 @@ func (v Verdict) IsPartial() bool { return errors.Is(v.Unjudged, errWidened) }
 func Judge(all []*traffic.Connection, s simulate.Sketch, visit func(*traffic.Connection, Verdict)) (warnings []string, err error) {
 	r := NewRecording()
 	j := newJudge(s)
+	j.onlyRecordedEnds = true
 	r.addConnections(all, func(c *traffic.Connection, err error) { visit(c, Verdict{Unjudged: err}) })
 
 	warnings = r.missingKeys(s)

@@ -65,14 +65,19 @@ func FindUnused(all []*traffic.Connection, s simulate.Sketch) (found []Unused, e
 
 		for _, c := range samples {
 			c.request = request{}
-			e, err := j.judge(c)
-			if err != nil || j.omittedKey(s) != "" {
+			e, err := j.judgeAsRecorded(c)
+			backends, errBackends := j.atBackends(c, e.Egress)
+			if err != nil || errBackends != nil || j.omittedKey(s) != "" {
 				for _, rule := range j.rules(j.cluster.End(c.from.addr), j.cluster.End(c.to.addr)) {
 					use(rule.Ref)
 				}
 			}
 
-			for _, side := range []*explain.Judgement{e.Egress, e.Ingress} {
+			sides := []*explain.Judgement{e.Egress, e.Ingress}
+			for _, b := range backends {
+				sides = append(sides, b.Egress, b.Ingress)
+			}
+			for _, side := range sides {
 				if side == nil {
 					continue
 				}

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"sync"
 
+	"github.com/weirnet/weir/internal/offline/frontends"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy"
@@ -40,6 +42,7 @@ type Cluster struct {
 	sets        dictionary                 // by L7Set.Key
 	possible    map[string][]*types.Policy // see possiblePolicies
 	gateways    map[string]gateways        // see newGateways
+	frontends   func() frontends.Table
 	dns
 }
 
@@ -53,6 +56,7 @@ func New(w World, n *Numbers) (*Cluster, error) {
 		possible: map[string][]*types.Policy{}, subjects: newSubjects(w.Policies), rules: make(map[string]types.RuleID, 4*len(w.Policies)),
 	}
 	c.gateways = newGateways(w)
+	c.frontends = sync.OnceValue(func() frontends.Table { return frontends.NewTable(w.Catalog.Services) })
 	c.lists = longLists(w.Policies)
 	c.nameSelectors = types.NameSelectors(w.Policies)
 	c.judgesNodes = slices.ContainsFunc(w.Policies, func(p *types.Policy) bool { return p.Nodes })

@@ -7,34 +7,42 @@ import (
 
 	"github.com/weirnet/weir/internal/offline/frontends"
 	"github.com/weirnet/weir/internal/service/standin"
+	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/target"
 )
 
-// detour is a way to a port of a Service on which policies do not see both real ends.
+// detour is a way to a port of a Service that may get another verdict than its backends.
+// Without a cache or an exposed address, it is that of the outside clients which nodes forward.
 type detour struct {
 	service string // namespace/name
 	route   string
-	standIn *standin.Frontend // nil: nodes forward outside clients
+	cache   *standin.Frontend
+	exposed *frontends.Translated
 }
 
 func (w detour) String() string {
-	if w.standIn == nil {
-		return w.route + " through a node port or load balancer"
+	switch {
+	case w.cache != nil:
+		return w.route + " through " + frontends.Describe(w.cache)
+	case w.exposed != nil:
+		return w.route + " through " + w.exposed.String()
 	}
-	return w.route + " through " + frontends.Describe(w.standIn)
+	return w.route + " through a node port or load balancer"
 }
 
-// isFor reports whether the clients of a class take the detour.
-func (w detour) isFor(from *class) bool {
+// isFor reports whether the clients of a class take the detour in a family. One class may stand for both.
+func (w detour) isFor(from *class, f family) bool {
 	switch {
 	case from == nil || from == absent:
 		return false
-	case w.standIn == nil:
-		return from.Labels.HasWorld()
+	case w.cache != nil:
+		return from.Pod && (f == ipv4) == w.cache.Addr.Addr().Is4()
+	case w.exposed != nil:
+		return from.Pod && (w.exposed.IsNodePort() || (f == ipv4) == w.exposed.Addr.Addr().Is4())
 	}
-	return from.Pod && from.Addr.Is4() == w.standIn.Addr.Addr().Is4()
+	return from.Labels.HasWorld()
 }
 
 // reach sums up the connections from a client to all backends. It is zero if there are none.
@@ -65,27 +73,28 @@ func (d *differ) detours() {
 	if target.HasBackends(d.To) {
 		asked, _ = d.askedRoutes() // routes reports the error
 	}
-	for _, w := range slices.Concat(d.standInDetours(), d.outsideDetours()) {
+	for _, w := range slices.Concat(d.podDetours(), d.outsideDetours()) {
 		if (d.To == "" && d.Ports == nil) || slices.Contains(asked, w.route) {
 			d.compareDetour(w)
 		}
 	}
 }
 
-// standInDetours returns the load balancers of both clusters, and the DNS caches of either.
-func (d *differ) standInDetours() (out []detour) {
-	old, now := d.clusters[0].world.standIns, d.clusters[1].world.standIns
-	for _, f := range now.All() {
-		if f.DNSCache || old.At(f.Frontend) != nil {
-			out = append(out, detour{f.Service, frontends.Route(f), f})
+// podDetours returns the DNS caches and the exposed addresses of either cluster.
+func (d *differ) podDetours() []detour {
+	byName := map[string]detour{}
+	add := func(w detour) { byName[w.String()] = w }
+	for _, c := range d.clusters {
+		for _, f := range c.world.standIns.All() {
+			add(detour{service: f.Service, route: frontends.Route(f), cache: f})
+		}
+		for _, f := range c.frontends() {
+			if !f.IsClusterIP {
+				add(detour{service: f.Service.Key(), route: f.Route(), exposed: &f})
+			}
 		}
 	}
-	for _, f := range old.All() {
-		if f.DNSCache && now.At(f.Frontend) == nil {
-			out = append(out, detour{f.Service, frontends.Route(f), f})
-		}
-	}
-	return out
+	return slices.SortedFunc(maps.Values(byName), func(a, b detour) int { return cmp.Compare(a.String(), b.String()) })
 }
 
 // outsideDetours returns the ports of the Services that both clusters expose.
@@ -111,10 +120,11 @@ func (d *differ) compareDetour(w detour) {
 		var found [families]finding
 		for f := range families {
 			before, after := from.classes[0][f], from.classes[1][f]
-			if !w.isFor(before) || !w.isFor(after) || !from.mayUse(w.route) {
+			if !w.isFor(before, f) || !w.isFor(after, f) || !from.mayUse(w.route) {
 				continue
 			}
 
+			old.family, now.family = f, f
 			was, is := old.indirect(before, &found[f].rules[0]), now.indirect(after, &found[f].rules[1])
 			if was == is || was == (reach{}) || is == (reach{}) {
 				continue
@@ -133,18 +143,20 @@ func (d *differ) compareDetour(w detour) {
 type detourJudge struct {
 	*Cluster
 	detour
+	family   family // of the client
 	backends []backends
+	called   []End // the addresses of exposed, as far as policies tell them apart
 }
 
 func (d *differ) newDetourJudge(cluster int, w detour) detourJudge {
 	c := d.clusters[cluster]
-	return detourJudge{c.Cluster, w, d.backendsOf(cluster, c.route(w.route))}
+	return detourJudge{Cluster: c.Cluster, detour: w, backends: d.backendsOf(cluster, c.route(w.route)), called: c.addressesOf(w.exposed)}
 }
 
 // questions returns one for each kind of backend.
 func (j detourJudge) questions(from *class) (out []explain.Question) {
 	for _, b := range j.backends {
-		if to := b.classes[from.family()]; to != nil {
+		if to := b.classes[j.family]; to != nil {
 			q := j.Question(from.End, to.End)
 			q.Proto, q.Port = b.port.Proto, b.port.Number
 			q.Policies = nil // the changes are not needed
@@ -164,8 +176,11 @@ func (j detourJudge) direct(from *class) (r reach) {
 // indirect judges the way of a client through the Service's address. It adds the numbers of the rules that decide for a
 // pod.
 func (j detourJudge) indirect(from *class, rules *[]int) (r reach) {
-	if j.standIn != nil {
-		return j.throughStandIn(from, rules)
+	switch {
+	case j.cache != nil:
+		return j.throughCache(from, rules)
+	case j.exposed != nil:
+		return j.throughExposed(from, rules)
 	}
 
 	isHidden := frontends.HidesClients(j.Catalog().Services[j.service])
@@ -176,29 +191,75 @@ func (j detourJudge) indirect(from *class, rules *[]int) (r reach) {
 	return r
 }
 
-func (j detourJudge) throughStandIn(from *class, rules *[]int) (r reach) {
-	f := j.world.standIns.At(j.standIn.Frontend)
+func (j detourJudge) throughCache(from *class, rules *[]int) (r reach) {
+	f := j.world.standIns.At(j.cache.Frontend)
 	if f == nil { // only the other cluster has a cache
 		return j.direct(from)
 	}
 
 	q := j.Question(from.End, j.End(f.Addr.Addr()))
 	q.To.Policy, q.Policies = nil, nil
-	j.Index, q = frontends.OnNode(j.world.setup, j.Index, q, f)
+	j.Index, q = frontends.AsWeir(j.Index, q, f)
 	egress := explain.Explain(j.Index, q).Egress
-	if f.DNSCache || egress.Verdict == types.Deny {
-		r.add(egress.Verdict == types.Allow)
-		*rules = append(*rules, int(j.number(egress.Decider())))
-		return r
+	r.add(egress.Verdict == types.Allow)
+	*rules = append(*rules, int(j.number(egress.Decider())))
+	return r
+}
+
+func (j detourJudge) throughExposed(from *class, rules *[]int) (r reach) {
+	for _, called := range j.called {
+		if called.family() != j.family {
+			continue
+		}
+
+		q := j.Question(from.End, called)
+		q.Proto, q.Port = j.exposed.Proto, j.exposed.Addr.Port()
+		q.To.Policy, q.Policies = nil, nil
+		atAddress := explain.Explain(j.Index, q).Egress
+
+		for _, q := range j.questions(from) {
+			e := j.exposed.Judge(explain.Explain(j.Index, q), atAddress)
+			r.add(e.Verdict == types.Allow)
+			for _, side := range []*explain.Judgement{e.Egress, e.Ingress} {
+				if side != nil && side.Verdict == e.Verdict && side.Decider().Kind != types.KindNotIsolated {
+					*rules = append(*rules, int(j.number(side.Decider())))
+				}
+			}
+		}
 	}
 
-	for _, q := range j.questions(from) {
-		denial := frontends.DenialBehind(j.Index, q, j.Catalog().Services[f.Service], f)
-		r.add(denial == nil)
-		if denial != nil && denial.Direction == types.Egress {
-			r.add(true) // from other nodes
-		}
-		*rules = append(*rules, int(j.number(cmp.Or(denial, egress).Decider())))
+	if r == (reach{}) { // only the other cluster has the address
+		return j.direct(from)
 	}
 	return r
+}
+
+// addressesOf returns the ends at which the cluster has a frontend, which may be nil. For a node port, these are
+// the nodes that policies tell apart, and one that the input may lack.
+func (c *Cluster) addressesOf(f *frontends.Translated) (ends []End) {
+	if f == nil {
+		return nil
+	}
+
+	var candidates []End
+	if !f.IsNodePort() {
+		candidates = []End{c.End(f.Addr.Addr())}
+	} else {
+		for _, h := range c.world.Hosts {
+			candidates = append(candidates, c.byName[h.Name]...)
+		}
+		remote := End{Labels: labels.NewLabelArray(labels.Reserved(labels.NameRemoteNode))}
+		if !slices.ContainsFunc(candidates, func(e End) bool { return e.Labels.HasReserved(labels.NameRemoteNode) }) {
+			candidates = append(candidates, c.locate(pool4.Addr(), remote), c.locate(pool6.Addr(), remote))
+		}
+	}
+
+	for _, e := range candidates {
+		at, found := c.FrontendAt(e, f.Proto, f.Addr.Port())
+		isAlike := func(o End) bool { return o.Identity == e.Identity && o.Prefix == e.Prefix && o.family() == e.family() }
+		if found && at.Route() == f.Route() && !slices.ContainsFunc(ends, isAlike) {
+			ends = append(ends, e)
+		}
+	}
+	return ends
 }

@@ -2,8 +2,12 @@ package simulate
 
 import (
 	"net/netip"
+	"slices"
 
+	"github.com/weirnet/weir/internal/identity/peerkind"
+	"github.com/weirnet/weir/internal/offline/frontends"
 	"github.com/weirnet/weir/pkg/target"
+	wtypes "github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -32,6 +36,14 @@ func (s Sketch) catalog() target.Catalog {
 
 // Catalog returns the cluster's Services and Ingresses.
 func (c *Cluster) Catalog() target.Catalog { return c.world.Catalog }
+
+// FrontendAt returns the port of a Service that a pod reaches at an end. It is for Weir's own programs.
+func (c *Cluster) FrontendAt(to End, proto wtypes.Proto, port uint16) (frontends.Translated, bool) {
+	if to.Pod || to.Cluster != "" || slices.Contains(c.world.setup.DNSCache, to.Addr) {
+		return frontends.Translated{}, false
+	}
+	return c.frontends().At(workload.Frontend{Addr: netip.AddrPortFrom(to.Addr, port), Proto: proto}, peerkind.IsNode(to.Identity))
+}
 
 // stated returns the addresses that the sketch gives to pods and nodes.
 func (s Sketch) stated() (out []netip.Addr) {

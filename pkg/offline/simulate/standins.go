@@ -22,13 +22,13 @@ var usualDNS = &workload.Service{
 	},
 }
 
-// StandIns returns the addresses that stand for Services, and what is known of the nodes. The
+// StandIns returns the DNS caches, and what is known of the nodes. The
 // cluster's own verdicts leave them out. It is for Weir's own programs.
 func (c *Cluster) StandIns() (*standin.Set, standin.Setup) {
 	return c.world.standIns, c.world.setup
 }
 
-// StandIns returns the addresses that stand for Services. It is for Weir's own programs.
+// StandIns returns the DNS caches. It is for Weir's own programs.
 func (s Sketch) StandIns() *standin.Set {
 	services := slices.Collect(maps.Values(s.Services))
 	if !slices.ContainsFunc(services, func(one *workload.Service) bool { return standin.ServesDNS(one) && !standin.IsUpstream(one) }) {
@@ -42,7 +42,6 @@ func (s Sketch) StandIns() *standin.Set {
 			frontends = append(frontends, &standin.Frontend{
 				Frontend: claim.Frontend,
 				Service:  service.Key(),
-				DNSCache: claim.DNSCache,
 				Backends: s.backendsOf(service, claim),
 			})
 		}
@@ -72,7 +71,7 @@ func (s Sketch) backendsOf(service *workload.Service, claim standin.Claim) (out 
 		}
 	}
 
-	if len(out) == 0 && claim.DNSCache {
+	if len(out) == 0 {
 		server := SketchedPod{Namespace: service.Namespace, Labels: service.Selector, Ports: []Port{Port(claim.Port.NamedPort)}}
 		return s.asBackends(server, claim)
 	}
@@ -103,7 +102,7 @@ func (s Sketch) asBackends(p SketchedPod, claim standin.Claim) (out []standin.Ba
 
 	port, hasPort := claim.Port.TargetIn(b.NamedPorts)
 	for _, a := range addrs {
-		if hasPort && claim.Leads(a) {
+		if hasPort {
 			b.Addr = netip.AddrPortFrom(a, port)
 			out = append(out, b)
 		}

@@ -1,28 +1,27 @@
 package suggest
 
 import (
+	"cmp"
+	"fmt"
+
 	"github.com/weirnet/weir/internal/offline/warnings"
-	"github.com/weirnet/weir/internal/service/standin"
 	pkgworkload "github.com/weirnet/weir/pkg/workload"
 )
 
-// behindBalancer repeats a pod's call of a load balancer for its backends. With externalTrafficPolicy: Local,
-// the pod needs a rule for them as soon as it shares a node with one.
-func (m *maker) behindBalancer(f flow, service string) (flows []flow) {
-	isLocal := m.inventory.IsLocalBalancer(service, f.to.addr)
-	for _, b := range m.backends[service] {
-		if isLocal && b.ServicePort == int32(f.port.number) && b.Protocol == f.port.proto {
-			behind := f
-			behind.to, behind.port = m.endFor(b.pod.workload), portOf(b.ServedPort)
-			behind.onlyEgress = true
-			flows = append(flows, behind)
-		}
+// The default range of node ports.
+const firstNodePort, lastNodePort = 30000, 32767
+
+// warnIfExposed warns of a pod's call that may lead to pods which only the cluster's Services would show.
+// Before 0.8.0, the backend of a load balancer or node port may have recorded a node in place of the pod.
+func (m *maker) warnIfExposed(s *sighting) {
+	if m.inventory != nil || !s.from.isPod() || s.to.isPod() || s.port.isDNS() || s.service == pkgworkload.APIServerService {
+		return
 	}
 
-	mayBeLocal := m.inventory == nil && service != pkgworkload.APIServerService && f.port.number != standin.DNSPort
-	if len(flows) == 0 && (isLocal || mayBeLocal) {
-		m.warn(warnings.UnknownBackends, service, "the Service %s is allowed by its address; if that is a load balancer with "+
-			"externalTrafficPolicy: Local, calls fail on the nodes of its backends; allow these too, as --live does while they run", service)
+	isNodePort := s.to.node && firstNodePort <= s.port.number && s.port.number <= lastNodePort
+	if s.service != "" || isNodePort {
+		called := cmp.Or(s.service, fmt.Sprint("the node port ", s.port))
+		m.warn(warnings.UnknownBackends, called, "%s is allowed by its address; if it leads to pods, "+
+			"their ingress rules must admit the calling pods; --live adds those rules", called)
 	}
-	return flows
 }

@@ -22,8 +22,8 @@ func Ask(c *simulate.Cluster, q target.Question) (target.Result, error) {
 // ask adds the frontends of Services and the egress gateways to the answers of target.Ask.
 func (c cluster) ask(q target.Question) (target.Result, error) {
 	result, err := target.Ask(c, q)
-	if _, notAddress := netip.ParseAddr(q.To); err == nil && notAddress == nil {
-		result = c.atBackends(result, q)
+	if _, notCIDR := netip.ParsePrefix(q.To); err == nil && notCIDR != nil && q.To != target.World && !target.HasBackends(q.To) {
+		result = c.atBackends(result)
 	}
 
 	c.followFrontends(result.Answers, c.serviceOf(q))

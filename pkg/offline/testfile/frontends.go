@@ -1,8 +1,8 @@
 package testfile
 
 import (
+	"cmp"
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -31,39 +31,61 @@ func (c cluster) serviceOf(q target.Question) *workload.Service {
 	return nil
 }
 
-// atBackends replaces the result for an address that Weir translates, if the input has its backends.
-func (c cluster) atBackends(r target.Result, q target.Question) target.Result {
-	route := c.translated(r.Answers[0])
-	if route == "" {
-		return r
-	}
+// atBackends replaces each answer about an address that Weir translates by those about its backends.
+// Unless the input installs Weir, it only says where those differ.
+func (c cluster) atBackends(r target.Result) target.Result {
+	_, setup := c.StandIns()
+	asked := r.Answers
+	r.Answers = nil
+	for _, a := range asked {
+		client := c.End(a.From.Addr)
+		f, found := c.FrontendAt(c.End(a.To.Addr), a.Explanation.Proto, a.Explanation.Port)
+		if !found || !client.Pod || client.Cluster != "" {
+			r.Answers = append(r.Answers, a)
+			continue
+		}
 
-	q.To, q.Port = route, ""
-	q.Family = r.Answers[0].Family
-	if backends, err := target.Ask(c, q); err == nil {
-		return backends
+		backends, err := c.askBackends(a, f)
+		switch {
+		case err == nil && setup.RunsWeir:
+			r.From, r.To, r.Notes = cmp.Or(r.From, backends.From), backends.To, backends.Notes
+			r.Answers = append(r.Answers, backends.Answers...)
+			continue
+		case f.IsClusterIP:
+		case err != nil:
+			c.doubt(&a, "the backends of "+f.Route()+" were not judged: "+err.Error())
+		case backends.Verdict() != a.Verdict():
+			c.doubt(&a, fmt.Sprintf("Weir judges the backends of %s, with the verdict %s", f.Route(), backends.Verdict()))
+		}
+		r.Answers = append(r.Answers, a)
 	}
 	return r
 }
 
-// translated returns the port of the Service to whose backends Weir leads a pod before it asks the policy, or "".
-func (c cluster) translated(a target.Answer) string {
-	_, setup := c.StandIns()
-	if !setup.RunsWeir || a.Explanation.Egress == nil || slices.Contains(setup.DNSCache, a.To.Addr) {
-		return ""
-	}
+// askBackends repeats a pod's call of a frontend for its backends.
+func (c cluster) askBackends(called target.Answer, f frontends.Translated) (target.Result, error) {
+	atAddress := called.Explanation.Egress
+	r, err := target.Ask(c, target.Question{From: called.From.Addr.String(), To: f.Route(), Family: called.Family, Request: called.Explanation.Request})
+	for i := range r.Answers {
+		a := &r.Answers[i]
+		e := f.Judge(a.Explanation, atAddress)
+		switch {
+		case e.Egress != a.Explanation.Egress:
+			a.Way = "no egress rule names the backend, so the rule for " + f.String() + " decides"
+		case e.Verdict == types.Allow && e.Egress != nil && atAddress.Verdict == types.Allow && !f.IsClusterIP:
+			e.Egress.Changes = nil // the rule for the address would take over
+		}
+		if e.Verdict == types.Deny && e.Egress == atAddress {
+			e.Egress = new(*atAddress) // all backends share it
+			e.Egress.Changes = nil
+		}
 
-	port := target.Port{Number: a.Explanation.Port, Proto: a.Explanation.Proto}
-	isAsked := func(p workload.ServicePort) bool { return p.Port == port.Number && p.Proto == port.Proto }
-	services := c.Catalog().Services
-	for _, key := range slices.Sorted(maps.Keys(services)) {
-		s := services[key]
-		isBalancer := setup.ReplacesKubeProxy && s.Exposure != nil && slices.Contains(s.Exposure.LoadBalancers, a.To.Addr)
-		if (isBalancer || slices.Contains(s.ClusterIPs, a.To.Addr)) && slices.ContainsFunc(s.Ports, isAsked) {
-			return target.ServicePrefix + key + ":" + port.String()
+		a.Explanation = e
+		if !f.Admits(a.From.Addr) {
+			a.Doubt = "the loadBalancerSourceRanges of the Service may drop the client"
 		}
 	}
-	return ""
+	return r, err
 }
 
 // followFrontends adds what a node sees in place of an end. A verdict changes only if the input shows that Weir
@@ -76,7 +98,7 @@ func (c cluster) followFrontends(answers []target.Answer, service *workload.Serv
 		asked := standIns.At(workload.Frontend{Addr: netip.AddrPortFrom(a.To.Addr, e.Port), Proto: e.Proto})
 		cache := slices.IndexFunc(standIns.All(), func(f *standin.Frontend) bool {
 			isTarget := func(b standin.Backend) bool { return b.Addr.Port() == e.Port }
-			return f.DNSCache && service != nil && f.Service == service.Key() && f.Proto == e.Proto && slices.ContainsFunc(f.Backends, isTarget)
+			return service != nil && f.Service == service.Key() && f.Proto == e.Proto && slices.ContainsFunc(f.Backends, isTarget)
 		})
 
 		switch {
@@ -91,10 +113,10 @@ func (c cluster) followFrontends(answers []target.Answer, service *workload.Serv
 	}
 }
 
-// judgeStandIn revises the answer for the address of a frontend.
+// judgeStandIn revises the answer for the address of a DNS cache.
 func (c cluster) judgeStandIn(a *target.Answer, f *standin.Frontend) {
 	_, setup := c.StandIns()
-	index, q := frontends.OnNode(setup, c.Index, a.Explanation.Question, f)
+	index, q := frontends.AsWeir(c.Index, a.Explanation.Question, f)
 	e := explain.Explain(index, q)
 
 	switch {
@@ -102,42 +124,9 @@ func (c cluster) judgeStandIn(a *target.Answer, f *standin.Frontend) {
 		a.Explanation = e
 		a.To.Peer = q.To
 		a.To.Labels, _ = index.Labels(q.To.Identity)
-		if !f.DNSCache {
-			a.Way = "the address leads to " + frontends.Route(f)
-		}
-		if !f.DNSCache && e.Verdict == types.Allow {
-			a.Doubt = c.doubtBehind(*a, f)
-		}
 	case e.Verdict != a.Explanation.Verdict:
 		c.doubt(a, verdictAt(f, e))
 	}
-}
-
-// doubtBehind says what may stop a pod that has reached a load balancer. It is empty if nothing does.
-func (c cluster) doubtBehind(a target.Answer, f *standin.Frontend) string {
-	service := c.Catalog().Services[f.Service]
-	ranges := service.Exposure.SourceRanges
-	if len(ranges) > 0 && !slices.ContainsFunc(ranges, func(p netip.Prefix) bool { return p.Contains(a.From.Addr) }) {
-		return "the loadBalancerSourceRanges of the Service may drop the client"
-	}
-
-	direct, err := target.Ask(c, target.Question{From: a.From.Addr.String(), To: frontends.Route(f), Family: a.Family, Request: a.Explanation.Request})
-	if err != nil {
-		return "its backends were not judged: " + err.Error()
-	}
-
-	for _, b := range direct.Answers {
-		switch denial := frontends.DenialBehind(c.Index, b.Explanation.Question, service, f); {
-		case denial == nil:
-		case denial.Direction == types.Egress:
-			return fmt.Sprintf("on the node of %s, egress policy also sees that backend, and denies it by %s; %s", b.To.Name, denial.Decider(), frontends.AllowBackends)
-		case frontends.HidesPods(service, f):
-			return fmt.Sprintf("the load balancer hides the client, and %s denies a forwarded client by %s; %s", b.To.Name, denial.Decider(), frontends.KeepPods)
-		default:
-			return fmt.Sprintf("the backend %s denies the client by %s", b.To.Name, denial.Decider())
-		}
-	}
-	return ""
 }
 
 // remarkOnCache adds the verdict at a DNS cache to the answer for a backend.
@@ -146,7 +135,7 @@ func (c cluster) remarkOnCache(a *target.Answer, f *standin.Frontend) {
 	q := a.Explanation.Question
 	q.Policies = nil // the changes are not needed
 	byAddress := explain.Explain(frontends.ByAddress(c.Index, q, f))
-	e := explain.Explain(frontends.OnNode(setup, c.Index, q, f))
+	e := explain.Explain(frontends.AsWeir(c.Index, q, f))
 	if byAddress.Verdict == e.Verdict && e.Verdict == a.Explanation.Verdict {
 		return
 	}

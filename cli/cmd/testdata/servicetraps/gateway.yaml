@@ -15,7 +15,7 @@ spec:
   podSelector: {matchLabels: {app: web}}
   policyTypes: [Egress]
   egress:
-    - to: [{podSelector: {matchLabels: {app: gateway}}}] # want WL307 # want WL310
+    - to: [{podSelector: {matchLabels: {app: gateway}}}]
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
