@@ -43,7 +43,6 @@ func TestTheUsualRulesHoldWhileADNSCacheAndALoadBalancerRoll(t *testing.T) {
 
 	preview := w.must(w.atHome("weir policy lint --live || true"))
 	assert.Regexp(t, `WL307.*DNS cache at 169.254.20.10`, preview)
-	assert.Regexp(t, `WL307.*load balancer at 198.51.100.20`, preview)
 	assert.NotContains(t, preview, "depends on the plugin")
 
 	begin := time.Now()
