@@ -99,7 +99,11 @@ func (x *Explainer) recordedEnd(p gen.EventPeer, seen time.Time) (target.End, er
 		p.Workload = history.Owner(p.Workload, seen)
 		return x.formerPod(p, namespace, addr, had), nil
 	case had.HasWorld() && peerkind.IsNode(now.Identity):
-		return x.masqueraded(addr), nil
+		client := x.masqueraded(addr)
+		if where := identity.NumericIdentity(p.PrefixIdentity); where.IsForwarded() {
+			client.PrefixIdentity, client.Masqueraded = where, false
+		}
+		return client, nil
 	case !peerkind.IsNode(now.Identity) && (had.HasReserved(labels.NameHost) || had.HasReserved(labels.NameRemoteNode)): // the node is gone
 		now = x.address(addr)
 		now.Identity = identity.ReservedRemoteNode

@@ -16,9 +16,9 @@ import (
 
 // Frontends says who leads the connections to Services and host ports to their backends. All nodes are taken to be alike.
 type Frontends struct {
-	Full          bool // Weir does; otherwise kube-proxy and portmap serve all but the calls of pods to Services
-	SNATForwarded bool // the clients that kube-proxy masquerades become forwarded clients
-	Chained       bool // another plugin chooses the addresses for masquerading
+	Full      bool // Weir does; otherwise kube-proxy and portmap serve all but the calls of pods to Services
+	KubeProxy bool // the clients that it masquerades become forwarded clients
+	Chained   bool // another plugin chooses the addresses for masquerading
 	// Balances reports whether this node's programs translate a frontend.
 	Balances func(workload.Frontend) bool
 	// HandsOver reports whether a frontend has direct forwarding, and whether all nodes share a link with this one. It may be nil.

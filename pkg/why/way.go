@@ -248,7 +248,8 @@ func (w way) sources() []target.End {
 	case w.startsAtEntry() && !fromPod:
 		return w.asNode(w.entry, false)
 	case w.isExposed() && !w.service.Exposure.LocalOnly, client.Addr == w.backend.Addr:
-		if mode.SNATForwarded && w.kind != loadbalancer.HostPort && hasOwnNetwork(w.backend) {
+		staysOnNode := mode.Chained && fromPod && w.startsAtEntry() && w.endsAtEntry() // the programs know its sender
+		if mode.KubeProxy && !staysOnNode && w.kind != loadbalancer.HostPort && hasOwnNetwork(w.backend) {
 			return w.forwarded()
 		}
 		return w.asNode(w.entry, w.endsAtEntry())

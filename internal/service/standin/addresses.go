@@ -19,22 +19,19 @@ const (
 
 // Node holds the facts of a node on which its frontends depend.
 type Node struct {
-	DNSCache          []netip.Addr // the addresses of its DNS cache
-	ReplacesKubeProxy bool         // so it translates the addresses of most load balancers itself
+	DNSCache []netip.Addr // the addresses of its DNS cache
 }
 
 // Setup holds what files show of the nodes of a cluster.
 type Setup struct {
 	Node
 	RunsWeir bool // and no other plugin that enforces policies
-	Disabled bool // its agents extend no rule, because of their settings or their version
 }
 
 // Claim is a Frontend whose backends are not looked up yet.
 type Claim struct {
 	workload.Frontend
-	Port     workload.ServicePort
-	DNSCache bool
+	Port workload.ServicePort
 }
 
 // ServesDNS reports whether a DNS cache may stand for a Service.
@@ -82,7 +79,7 @@ func (n Node) Claims(services []*workload.Service) map[string][]Claim {
 		}
 		for _, addr := range n.DNSCache {
 			at := workload.Frontend{Addr: netip.AddrPortFrom(addr, port.Port), Proto: port.Proto}
-			claims[s.Key()] = append(claims[s.Key()], Claim{Frontend: at, Port: port, DNSCache: true})
+			claims[s.Key()] = append(claims[s.Key()], Claim{Frontend: at, Port: port})
 		}
 	}
 	return claims
@@ -110,9 +107,4 @@ func (n Node) ClusterDNS(services []*workload.Service) *workload.Service {
 	return slices.MinFunc(candidates, func(a, b *workload.Service) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Name, b.Name))
 	})
-}
-
-// Leads reports whether the claim can lead to a backend. A load balancer keeps the family of a packet, but a cache need not.
-func (c Claim) Leads(backend netip.Addr) bool {
-	return c.DNSCache || backend.Is4() == c.Addr.Addr().Is4()
 }

@@ -14,7 +14,6 @@ import (
 type Frontend struct {
 	workload.Frontend
 	Service  string    // namespace/name
-	DNSCache bool      // otherwise it is a load balancer
 	Backends []Backend // without any, no rule is extended to it
 }
 

@@ -132,7 +132,7 @@ func (m asked) peerPodAt(addr netip.Addr) string {
 func (c Config) newHandlers(m asked, explainer why.Explainer, denials *opendenials.Tracker) handlers {
 	pods, predicting := explainer.Pods, explainer
 	predicting.SourceStates = m.Source.Sources
-	predicting.Frontends = &why.Frontends{Full: c.NodePorts, SNATForwarded: c.besideKubeProxy(), Chained: c.Chained, HandsOver: m.handsOver,
+	predicting.Frontends = &why.Frontends{Full: c.NodePorts, KubeProxy: c.besideKubeProxy(), Chained: c.Chained, HandsOver: m.handsOver,
 		Balances: func(f workload.Frontend) bool { _, ok := m.Balancer.BackendsOf(f); return ok }}
 	shown := &endpointapi.Endpoints{Manager: m.Endpoints, Attachments: m.Attachments, Words: m.Maps.Config, Counted: m.Counters, Rule: m.Policies.Rule}
 	leases := api.Leases{PodLeases: m.Leases, AwaitPod: c.podWaiter(m)}
