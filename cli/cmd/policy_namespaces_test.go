@@ -214,7 +214,7 @@ func TestOnlyPublicPortsSelectAWorkload(t *testing.T) {
 	assert.True(t, s.allows(client, adviceWeb, 8080))
 	assert.False(t, s.allows(client, adviceDB, 8080))
 	assert.Contains(t, output, "stays open: to outside clients: shop/edge 443/TCP, shop/web 8080/TCP\n")
-	assert.Regexp(t, `warning: .*node port.*: shop/public\n`, output)
+	assert.NotContains(t, output, "pass only as nodes")
 	assert.NotContains(t, output, "has no recorded call")
 	assert.Contains(t, s.suggest("--live"), "0 files changed")
 	s.weir("policy", "lint", "policies")

@@ -21,7 +21,7 @@ func (s *Source) refuseHostPolicies(c *contents, name string) (problems []source
 		p := c.policies[id]
 		isForNodes := slices.ContainsFunc(p.Policies, func(p *policytypes.Policy) bool { return p.Nodes })
 		if isForNodes && !s.storesRulesOf(id, p) {
-			text := p.Object.Resource.String() + " has a nodeSelector and would have no effect, because " + s.cfg.HostPolicyRefusal
+			text := p.Object.String() + " has a nodeSelector and would have no effect, because " + s.cfg.HostPolicyRefusal
 			problems = append(problems, source.Problem{File: name, Line: c.lines[id], Text: text})
 		}
 	}

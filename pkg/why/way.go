@@ -94,7 +94,8 @@ func (w way) withCalledAddress(a target.Answer) target.Answer {
 			e.Egress = withJointChanges(e.Egress, policytypes.Deny, nil)
 		}
 	case atAddress == nil: // only the client's node can judge the address
-		a.From, e.From, e.Egress = w.asked.From, w.asked.From.Peer, nil
+		a.From, e.From = w.asked.From, w.asked.From.Peer
+		e.Egress = nil
 		if !denies(e.Ingress) {
 			e.Verdict = policytypes.Allow
 		}

@@ -26,6 +26,7 @@ func (l *Lister) byCalledAddress(g group, client *endpoint.Row, e monitor.Event,
 		return e, d
 	}
 
-	e.Destination, e.Service, e.Flags = called, false, 0
+	e.Destination = called
+	e.Service, e.Flags = false, 0
 	return e, atAddress
 }

@@ -48,7 +48,8 @@ func (c cluster) atBackends(r target.Result) target.Result {
 		backends, err := c.askBackends(a, f)
 		switch {
 		case err == nil && setup.RunsWeir:
-			r.From, r.To, r.Notes = cmp.Or(r.From, backends.From), backends.To, backends.Notes
+			r.From, r.To = cmp.Or(r.From, backends.From), backends.To
+			r.Notes = backends.Notes
 			r.Answers = append(r.Answers, backends.Answers...)
 			continue
 		case f.IsClusterIP:

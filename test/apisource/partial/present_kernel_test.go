@@ -235,7 +235,7 @@ func (s *scene) holdIPCache() (resume func()) {
 				return
 			}
 			serving.Go(func() {
-				defer conn.Close() // no answer lets the point pass
+				defer func() { _ = conn.Close() }() // no answer lets the point pass
 				point := make([]byte, 4096)
 				size, _ := conn.Read(point)
 				if string(point[:size]) == "before ipcache write" {
