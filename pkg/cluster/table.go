@@ -12,7 +12,13 @@ import (
 	"github.com/weirnet/weir/pkg/datapath/link"
 	"github.com/weirnet/weir/pkg/datapath/ruleset"
 	"github.com/weirnet/weir/pkg/datapath/sysctl"
+	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/upkeep"
+)
+
+const (
+	codeClientsAsNodes = "clients-as-nodes"
+	loadModules        = "load the kernel modules nf_tables, nft_ct, nft_chain_nat, nft_nat and nft_masq"
 )
 
 // writtenTable is the nftables table as it was written, and as the kernel listed it afterwards.
@@ -25,12 +31,21 @@ func (t *writtenTable) has(r ruleset.Rules) bool { return t != nil && reflect.De
 
 // tableStep maintains the nftables table.
 func (c *Cluster) tableStep() upkeep.Step {
-	return upkeep.Step{Name: "Table " + ruleset.Table, Topic: upkeep.TopicFilter,
+	return upkeep.Step{Name: "Table " + ruleset.Table, Topic: upkeep.TopicFilter, Codes: []string{codeClientsAsNodes},
 		Due: func() bool { return !c.table.has(c.rules()) },
 		Ensure: func(ctx context.Context) (upkeep.Result, error) {
 			r, err := c.ensureTable(ctx)
+			if err != nil && c.rules().OnlyForClients() { // pods can work without it, so the agent must start
+				r.Warnings = []health.Warning{{
+					Code:   codeClientsAsNodes,
+					Breaks: health.BreaksEnforcement,
+					Text:   fmt.Sprintf("outside clients of kube-proxy count as this node, because the nftables table %s cannot be written: %v", ruleset.Table, err),
+					Next:   loadModules + ", or give Services externalTrafficPolicy: Local",
+				}}
+				return r, nil
+			}
 			if err != nil {
-				err = fmt.Errorf("keep the nftables table %s: %w; load the kernel modules nf_tables, nft_ct, nft_chain_nat, nft_nat and nft_masq", ruleset.Table, err)
+				err = fmt.Errorf("keep the nftables table %s: %w; %s, or start without a tunnel, with --strict-sources=false and --masquerade=off", ruleset.Table, err, loadModules)
 			} else if c.cfg.Masquerade {
 				err = keepHalfClosed()
 			}

@@ -252,6 +252,9 @@
     - code: forwarded-clients
       cause: A backend's policy asks for the addresses of outside clients, so it denies those that [a node forwards](policy.md#peers-that-a-node-cannot-identify).
       next: "Set `externalTrafficPolicy: Local`."
+    - code: clients-as-nodes
+      cause: Without nftables, the outside clients of kube-proxy count as nodes.
+      next: Load the modules that the warning names.
     - code: port-range
       cause: The node's sockets may choose ports of [forwarded clients](node-ports.md#the-address-that-a-backend-sees), so its host policy takes these clients for nodes.
       next: Run the command in the warning, and make the setting permanent.

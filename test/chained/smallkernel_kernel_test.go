@@ -146,9 +146,7 @@ func TestWeirComesAndGoesOnAKernelWithoutNftablesAndSocketDestruction(t *testing
 	exchangeAll(t, n.untracked)
 	idle = slices.Concat(idle, n.openAllowed(), datagramFlows(t, n.client, n.serverIPs, 80, n.server, 8080))
 	proxied := n.openProxied()
-	status, code := n.runWeir("status")
-	require.Zero(t, code, status)
-	require.NotContains(t, status, "nftables")
+	require.Regexp(t, `^clients-as-nodes: .*the kernel has no nftables\n$`, n.Warnings(t), "the only warning")
 
 	require.NoError(t, agent.Process.Signal(unix.SIGTERM))
 	require.NoError(t, agent.Wait(), "%s", &log)

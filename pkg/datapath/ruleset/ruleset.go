@@ -66,6 +66,13 @@ func (r Rules) Empty() bool {
 		len(r.KubeProxy.Sources) == 0 && len(r.Plaintext.Pods) == 0 && !r.Chained.Enforces
 }
 
+// OnlyForClients reports whether the table is needed only to tell outside clients from the node.
+func (r Rules) OnlyForClients() bool {
+	others := r
+	others.KubeProxy, others.Chained = KubeProxy{}, Chained{}
+	return others.Empty() && !r.Empty()
+}
+
 // Apply makes r the content of the table. Empty rules remove the table.
 func (r Rules) Apply(ctx context.Context) error {
 	if r.Empty() {
