@@ -207,6 +207,7 @@ func (s *switched) repairAndUndo(t *testing.T) {
 
 func TestTheEmergencySwitchInChainedMode(t *testing.T) {
 	s := newBridged(t, testutils.Kernel(t, append(apiserver.Needs("nft"), testutils.File(debianPlugins+"/bridge"))...), 1)
+	s.startEngine(t)
 	s.linkInstall(t)
 	s.Install(t)
 	s.Deploy(t,
