@@ -349,7 +349,7 @@ int weir_to_tunnel(struct __sk_buff *skb)
 static __always_inline int pass_nd(struct __sk_buff *skb, const struct packet *p)
 {
 #ifdef CHAINED
-	return receive_nd(p);
+	return receive_nd(skb, p);
 #endif
 	if (!skb->ingress_ifindex && is_for_routers(p))
 		return TC_ACT_SHOT;

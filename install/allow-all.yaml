@@ -7,6 +7,7 @@
 #   - Deny rules: ingressDeny, egressDeny, and those of the Admin tier.
 #   - Another plugin that enforces NetworkPolicies itself, beside a chained Weir.
 #   - Host policies.
+#   - The checks of a pod's addresses. In chained mode, only those of a node or of another pod stay forbidden.
 #   - The proxy on ports with HTTP, DNS or TLS rules. It passes every request, but no other protocol.
 #
 # Keep the name. Weir knows the switch by it, and records the calls that only the switch allows as denied.

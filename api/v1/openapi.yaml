@@ -1047,7 +1047,7 @@ components:
       description: Open connections between two ends that the policy of one of them would end.
       required: [namespace, at, effect, from, to, port, protocol, connections, rule]
       properties:
-        namespace: {type: string, description: Of the pod whose policy decides.}
+        namespace: {type: string, description: "Of the pod whose policy decides; empty if the enforcement of any namespace has this effect."}
         at: {type: string, description: "Either enforcement or uninstall."}
         effect: {type: string, description: "One of cut (denied), reset (they enter or leave the proxy) and unjudged (rule says why)."}
         from: {type: string}
@@ -1059,6 +1059,8 @@ components:
         needsLookup: {type: boolean, description: "The connections were judged by their address, but a DNS name may allow them."}
         seen: {type: string, description: "Set by weir check enforcement for a line from the history, whose connections is 0: when it was seen, for people."}
         request: {type: string, description: "Likewise, for a request to the proxy."}
+        reason: {type: string, description: "The drop reason, for packets that passed in audit and that no policy can allow. Their connections is 0."}
+        lastSeen: {type: string, format: date-time, description: "With reason, when such a packet last passed."}
     NodePath:
       type: object
       description: The way to one pod prefix of a node.

@@ -3,10 +3,11 @@
 #pragma once
 #include "endpoint.h"
 
+#define CONFIG_UNGUARDED   (1u << 8)  /* the endpoint's enforcement is off; of NODE_CONFIG: the emergency switch is on */
 #define CONFIG_BALANCED    (1u << 9)  /* Weir chooses backends in audit too: for the endpoint, or of NODE_CONFIG for all */
 #define CONFIG_LEAVING     (1u << 10) /* only of NODE_CONFIG: Weir is being removed, and translates no new flow */
 #define CONFIG_AUDIT_PROXY (1u << 11) /* only of NODE_CONFIG: the L7 rules of audited pods use the proxy */
-#define CONFIG_ANTI_SPOOF  (1u << 12) /* only of NODE_CONFIG: some pod is enforced, so no pod may pose as another */
+#define CONFIG_ANTI_SPOOF  (1u << 12) /* only of NODE_CONFIG: some pod is enforced, so no pod may pose as another, or as a node */
 
 /* In tc_index, beside the sender's id: the packet opens a flow that enforcement would translate. */
 #define INDEX_PRESUMED 0x8000

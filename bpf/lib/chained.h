@@ -12,6 +12,7 @@
 #include "conntrack.h"
 #include "drop.h"
 #include "neighbour.h"
+#include "router.h"
 
 /* Whether the frame has the pod's MAC at an offset. */
 static __always_inline bool has_pod_mac(struct __sk_buff *skb, const struct endpoint_config *config, const __u32 offset)
@@ -83,10 +84,10 @@ OUT_OF_LINE int check_nd(struct __sk_buff *skb, const struct packet *p)
 	return !bpf_skb_load_bytes(skb, p->l4 + 8, target, sizeof(target)) && may_claim(pod, target) ? TC_ACT_OK : -DROP_INVALID_SOURCE;
 }
 
-/* The same for a message to a pod. No pod can send router advertisements or queries. */
-static __always_inline int receive_nd(const struct packet *p)
+/* The same for a message to a pod. It takes no router advertisement or query from another pod. */
+static __always_inline int receive_nd(const struct __sk_buff *skb, const struct packet *p)
 {
-	if (p->fragment)
+	if (p->fragment || (skb->tc_index && !is_about_neighbour(p)))
 		return -DROP_FORBIDDEN_ICMP6;
 	if (is_about_neighbour(p) || p->icmp_type == ICMP6_ROUTER_ADVERTISEMENT)
 		return p->ttl == 255 ? TC_ACT_OK : -DROP_FORBIDDEN_ICMP6;
@@ -150,32 +151,112 @@ static __always_inline bool is_bridge_noise(struct __sk_buff *skb, const struct 
 	return !has_pod_mac(skb, lookup_config(p->owner), 0);
 }
 
-/* Whether the packet could let its pod pose as another one, or read another one's traffic. */
-static __always_inline bool is_spoofed(struct __sk_buff *skb, const struct packet *p, __u32 reason)
+/* Whether the address at an offset of the frame is that of a node or of a known pod. */
+OUT_OF_LINE int names_member(struct __sk_buff *skb, __u32 offset, __u32 family)
 {
-	if (p->hook == DIR_INGRESS && !p->quoted)
-		return reason == DROP_NOT_ENDPOINT;
-	return reason == DROP_INVALID_SOURCE || reason == DROP_VLAN || reason == DROP_FORBIDDEN_ICMP6 ||
-	       (reason != DROP_UNKNOWN_L3 && (skb->cb[CB_FLAGS] & HANDOVER_FOREIGN));
+	__u32 identity, prefix_identity;
+	__be32 addr[4] = {};
+
+	if (family == FAMILY_V4 ? bpf_skb_load_bytes(skb, offset, addr, 4) : bpf_skb_load_bytes(skb, offset, addr, 16))
+		return false;
+	identify_peer(addr, family == FAMILY_V4 ? FAMILY_V4 : FAMILY_V6, ORIGIN_HERE, &identity, &prefix_identity);
+	if (identity == IDENTITY_WORLD_IPV4 || identity == IDENTITY_WORLD_IPV6)
+		return false;
+	return !is_unknown_pod(identity) && identity >> 24 != IDENTITY_SCOPE_PREFIX;
+}
+
+/* Whether an IPv6 packet from a pod advertises the address of a node or of another pod. It reads the
+ * frame itself, because one with a foreign MAC or a VLAN tag has not been parsed. */
+OUT_OF_LINE int advertises_member(struct __sk_buff *skb)
+{
+	const __u32 message = ETH_HLEN + sizeof(struct ipv6hdr), target_at = message + 8;
+	const struct endpoint_config *pod = lookup_config(handed_endpoint(skb));
+	struct { __u8 next, hop_limit; } header;
+	__be32 target[4];
+	__u8 type;
+
+	if (!pod || bpf_skb_load_bytes(skb, ETH_HLEN + offsetof(struct ipv6hdr, nexthdr), &header, sizeof(header)) || header.hop_limit != 255)
+		return false;
+	if (header.next != IPPROTO_ICMPV6) /* an advertisement could hide behind these */
+		return header.next == IPPROTO_HOPOPTS || header.next == IPPROTO_ROUTING || header.next == IPPROTO_DSTOPTS;
+	if (bpf_skb_load_bytes(skb, message, &type, 1) || type != ICMP6_NEIGHBOUR_ADVERTISEMENT)
+		return false;
+	if (bpf_skb_load_bytes(skb, target_at, target, sizeof(target)) || same_address(target, pod->ip6, FAMILY_V6))
+		return false;
+	return names_member(skb, target_at, FAMILY_V6);
+}
+
+/* Whether the packet would let its pod pose as a node or as another pod, or read their traffic. Any
+ * other foreign address is harmless to the rules that name pods and nodes. */
+static __always_inline bool is_spoofed(struct __sk_buff *skb, const struct packet *p)
+{
+	const bool sent = p->hook == DIR_EGRESS;
+	const bool foreign = skb->cb[CB_FLAGS] & (HANDOVER_FOREIGN | HANDOVER_NOT_FOR_POD);
+
+	switch (skb->protocol) {
+	case bpf_htons(ETH_P_IP):
+		return foreign && names_member(skb, ETH_HLEN + (sent ? offsetof(struct iphdr, saddr) : offsetof(struct iphdr, daddr)), FAMILY_V4);
+	case bpf_htons(ETH_P_IPV6):
+		if (sent && advertises_member(skb))
+			return true;
+		return foreign && names_member(skb, ETH_HLEN + (sent ? offsetof(struct ipv6hdr, saddr) : offsetof(struct ipv6hdr, daddr)), FAMILY_V6);
+	case bpf_htons(ETH_P_ARP):
+		return foreign && names_member(skb, offsetof(struct arp_frame, sender), FAMILY_V4);
+	case bpf_htons(ETH_P_8021Q): /* a second tag hides the addresses */
+	case bpf_htons(ETH_P_8021AD):
+		return sent;
+	}
+	return false;
+}
+
+/* Whether the packet opens no connection of the pod itself, to which its deny rules would apply. */
+static __always_inline bool is_beyond_rules(const struct __sk_buff *skb, __u32 reason)
+{
+	return (skb->cb[CB_FLAGS] & (HANDOVER_FOREIGN | HANDOVER_NOT_FOR_POD)) || reason == DROP_MULTICAST ||
+	       reason == DROP_UNKNOWN_L3 || reason == DROP_ICMP_UNRELATED;
+}
+
+static __always_inline bool is_policy_reason(__u32 reason)
+{
+	return reason == DROP_POLICY || reason == DROP_POLICY_DENY || reason == DROP_IDENTITY_UNKNOWN || reason == DROP_PREFIX_CLOSED;
 }
 
 /* Whether a packet passes although there is a reason to drop it. */
 OUT_OF_LINE int passes_in_audit(struct __sk_buff *skb, const struct packet *p, __u32 reason)
 {
-	if (!p || !has_flag(p->owner, CONFIG_AUDIT) || !has_flag(p->endpoint, CONFIG_AUDIT))
+	if (!p)
 		return false;
 #ifdef ENABLE_L7
 	if (p->leg != LEG_DIRECT || has_sets(p)) /* it would pass the proxy by */
 		return false;
 #endif
-	return !has_flag(NODE_CONFIG, CONFIG_ANTI_SPOOF) || !is_spoofed(skb, p, reason);
+	if (has_flag(p->owner, CONFIG_UNGUARDED) && !is_policy_reason(reason))
+		return true;
+	if (!has_flag(p->owner, CONFIG_AUDIT) || !has_flag(p->endpoint, CONFIG_AUDIT)) {
+		if (!has_flag(NODE_CONFIG, CONFIG_UNGUARDED) || !is_beyond_rules(skb, reason))
+			return false;
+	}
+	return !has_flag(NODE_CONFIG, CONFIG_ANTI_SPOOF) || !is_spoofed(skb, p);
+}
+
+/* Whether the packet belongs to a host behind a router pod. Only the other end's policy judges it. */
+OUT_OF_LINE int is_routed(struct __sk_buff *skb, struct packet *p, __u32 reason)
+{
+	if (!p || !p->family || (p->family == FAMILY_V6 && is_link_icmp6(p)))
+		return false;
+	if (reason == DROP_NOT_ENDPOINT)
+		return is_behind_pod(skb, p->daddr, p->family);
+	return p->hook == DIR_EGRESS && is_from_router(skb, p, reason);
 }
 
 /* Decides about a packet with a drop reason. Returns a verdict, or the negative reason. */
 OUT_OF_LINE int review_drop(struct __sk_buff *skb, struct packet *p, __u32 reason)
 {
-	bool passes = passes_in_audit(skb, p, reason);
+	bool passes;
 
+	if (is_routed(skb, p, reason))
+		return TC_ACT_OK;
+	passes = passes_in_audit(skb, p, reason);
 	if (!p || is_bridge_noise(skb, p, reason))
 		return passes ? TC_ACT_OK : TC_ACT_SHOT;
 	if (!passes)

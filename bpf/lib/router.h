@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
 /* The further prefixes of router pods. A body asks for them only when it is about to drop a packet
- * for its address, and then leaves that packet to bpf_router.c.
+ * for its address, and then leaves that packet to bpf_router.c. In chained mode it passes.
  */
 #pragma once
 #include "identity.h"

@@ -26,7 +26,7 @@ func (a *app) checkEnforcement() *cobra.Command {
 		Short: "list the connections that enforcement, new policies or an uninstall would end",
 		Long: "The recorded and the open connections are judged by the policies in force, as if no pod were audited. " +
 			"With -f, the policies of a file count too, and replace those of the same name. Nothing is applied.\n\n" +
-			"NAMESPACE is that of the pod whose policy decides. A connection is cut if that policy denies it. " +
+			"NAMESPACE is that of the pod whose policy decides. A connection is cut if that policy denies it, or for any other drop reason. " +
 			"It is reset if it must enter or leave the proxy, or needs a new lookup; its client can connect again at once. " +
 			"The effect unjudged comes with its reason. \"no longer allowed\" names what the files take away, recorded or not.\n\n" +
 			"Each kind of warning gets one line, and -o wide gives all details. Exit code 1 if enforcement would cut a connection.",
@@ -155,6 +155,10 @@ func (a *app) printDisruptions(all []gen.Disruption, judged int, namespace strin
 	for _, d := range all {
 		port := fmt.Sprintf("%d/%s", d.Port, d.Protocol)
 		count := strconv.Itoa(d.Connections)
+		if d.Reason != "" {
+			d.Namespace = cmp.Or(d.Namespace, "(any)")
+			d.Seen = "last at " + d.LastSeen.Local().Format("2006-01-02 15:04")
+		}
 		if d.Seen != "" {
 			count = "-"
 			d.Rule = strings.TrimPrefix(d.Request+": ", ": ") + d.Rule + "; " + d.Seen

@@ -36,13 +36,13 @@ func (c *Config) chainedModules(bpf.Root) []startup.Module {
 	if !c.chained.On {
 		return nil
 	}
-	return []startup.Module{c.dropInModule(), c.adoptionModule()}
+	return []startup.Module{c.dropInModule(), c.adoptionModule(), c.exemptionsModule()}
 }
 
 // notWithChained are the settings that need Weir to own the pods' network.
 var notWithChained = []string{
-	"ipam", "ipv4-pool", "ipv4-gateway", "ipv6-pool", "ipv6-gateway", "mtu", "routing", "masquerade", "node-probe", "accept-forward",
-	"kube-proxy-replacement", "socket-lb", "cni-exclusive", "cni-portmap", "host-policy", "tcx", "encryption", "router-pods",
+	"ipam", "ipv4-pool", "ipv4-gateway", "ipv6-pool", "ipv6-gateway", "mtu", "routing", "masquerade", "node-probe",
+	"kube-proxy-replacement", "socket-lb", "cni-exclusive", "cni-portmap", "host-policy", "tcx", "encryption",
 	"outside-traffic", "enable-egress-gateway",
 }
 

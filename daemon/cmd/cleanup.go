@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/weirnet/weir/internal/chained/owndrops"
 	egresskernel "github.com/weirnet/weir/internal/egress/kernel"
 	"github.com/weirnet/weir/internal/encryption"
 	historystore "github.com/weirnet/weir/internal/history/store"
@@ -112,7 +113,7 @@ func removeDir(dir string) error {
 func (c *Config) durable() []string {
 	names := append(lastgood.Folders(), endpoint.SettingsDir, k8s.Dir, sharing.UsedDir, downgrade.BackupDir, encryption.Dir)
 	var found []string
-	for _, name := range []string{cache.FileName, settings.FileName, hostpolicy.FileName, "host-policy-boot.json", peers.FileName, ipam.HistoryFileName, historystore.FileName} {
+	for _, name := range []string{cache.FileName, settings.FileName, hostpolicy.FileName, "host-policy-boot.json", peers.FileName, ipam.HistoryFileName, historystore.FileName, owndrops.FileName} {
 		files, _ := filepath.Glob(filepath.Join(c.DataDir, name+"*")) // also damaged ones that were set aside
 		found = append(found, files...)
 	}

@@ -39,6 +39,7 @@ func (c *Config) checkVersions() error {
 		{c.DataDir, "host-policy.json", 1},
 		{c.DataDir, "identities.json", 1},
 		{c.DataDir, "mesh-peers.json", 1},
+		{c.DataDir, "own-drops.json", 1},
 		{c.DataDir, "policies.copy/index.json", 1},
 		{c.DataDir, "settings/endpoints.json", 1},
 		{c.DataDir, "sources/index.journal", 1},

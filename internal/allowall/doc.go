@@ -8,6 +8,8 @@
 //   - The history records such a verdict as a denial. So the call gets no rule, and is an open denial
 //     (internal/history/event.go).
 //
+// In chained mode it also lets the packets pass that no policy can allow (internal/chained/foreign).
+//
 // The commands that write or review policies leave it out. Those that tell verdicts, such as "weir why", do not.
 // A comparison leaves it out if both sides have it.
 package allowall

@@ -7,5 +7,5 @@
 //	setting --Parse--> grants --+
 //	objects, links of pods -----+--Place--> placements --pkg/cluster--> routes, tunnel, routermap
 //
-// bpf/bpf_router.c handles the packets.
+// bpf/bpf_router.c handles the packets. In chained mode, Weir writes no routes and only lets them pass (bpf/lib/chained.h).
 package routerpod

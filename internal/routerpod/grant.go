@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"regexp"
+	"strings"
 )
 
 // MaxGrants is the room of the kernel's map.
@@ -20,10 +21,18 @@ type Grant struct {
 // String returns the form that Parse reads.
 func (g Grant) String() string { return fmt.Sprintf("%s/%s=%s", g.Namespace, g.Name, g.Prefix) }
 
-var grantForm = regexp.MustCompile(`^([a-z0-9-]+)/((?:(?i:deployment|statefulset|daemonset|replicaset)/)?[a-zA-Z0-9_.-]+)=(.+)$`)
+// Names reports whether the grant is for a pod. controller is the pod's Kind/name, or empty.
+func (g Grant) Names(namespace, pod, controller string) bool {
+	return namespace == g.Namespace && (pod == g.Name || strings.EqualFold(controller, g.Name))
+}
 
-// unroutable has the blocks that cannot lie behind a router. The last is the source of a pod that is its own backend.
-var unroutable = []string{
+// Kinds are the controllers that a grant can name.
+var Kinds = []string{"deployment", "statefulset", "daemonset", "replicaset"}
+
+var grantForm = regexp.MustCompile(`^([a-z0-9-]+)/((?:(?i:` + strings.Join(Kinds, "|") + `)/)?[a-zA-Z0-9_.-]+)=(.+)$`)
+
+// Unroutable has the blocks that cannot lie behind a router. The last is the source of a pod that is its own backend.
+var Unroutable = []string{
 	"0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/3",
 	"::/64", "fe80::/10", "ff00::/8", "fd57:6569:72::1/128",
 }
@@ -64,7 +73,7 @@ func parseGrant(entry string) (Grant, error) {
 		return Grant{}, fmt.Errorf("the prefix has bits set after its length; write %s", prefix.Masked())
 	}
 
-	for _, block := range unroutable {
+	for _, block := range Unroutable {
 		if prefix.Overlaps(netip.MustParsePrefix(block)) {
 			return Grant{}, fmt.Errorf("the prefix overlaps with the reserved block %s; give only the networks behind the pod", block)
 		}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/weirnet/weir/pkg/workload"
 )
@@ -13,6 +12,7 @@ import (
 // Cluster is what a node knows when it places the prefixes.
 type Cluster struct {
 	Node     string         // its own name
+	Chained  bool           // others choose the routes, so the router of any node may get the packets
 	Links    map[string]int // the index of each local pod's link, by namespace/name
 	Ranges   []netip.Prefix // of pods and cluster IPs, from settings
 	Nodes    []*workload.Node
@@ -45,11 +45,10 @@ func (c Cluster) Place(grants []Grant) (out []Placement) {
 func (c Cluster) router(g Grant) (link int, node string) {
 	var running []*workload.Pod
 	for _, p := range c.Pods {
-		named := p.Namespace == g.Namespace && (p.Name == g.Name || strings.EqualFold(p.Workload, g.Name))
-		if !named || !p.OwnsAddresses() {
+		if !g.Names(p.Namespace, p.Name, p.Workload) || !p.OwnsAddresses() {
 			continue
 		}
-		if c.Links[p.Key()] != 0 || (c.isRemote(p) && len(p.IPs) > 0) {
+		if c.Links[p.Key()] != 0 || (!c.Chained && c.isRemote(p) && len(p.IPs) > 0) {
 			running = append(running, p)
 		}
 	}

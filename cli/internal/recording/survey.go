@@ -62,6 +62,9 @@ func (c Check) surveyAgent(ctx context.Context, agent *client.Client) survey {
 
 	s := survey{config: &config, chained: err == nil}
 	s.open = slices.DeleteFunc(open, func(d gen.Disruption) bool {
+		if d.Reason != "" { // no file changes these
+			return (d.Namespace != "" && !c.covers(d.Namespace)) || d.LastSeen.Before(c.Since)
+		}
 		return !c.covers(d.Namespace) || (c.Files.Paths != nil && d.Effect != staged.Unjudged)
 	})
 

@@ -1,11 +1,11 @@
 // Package foreign keeps endpoints on links that another plugin owns.
 //
 // Owner is the ownership.Owner that leaves the node as it is. Modes audits or enforces each
-// endpoint, by its namespace.
+// endpoint, by its namespace. Switches tells the programs of the emergency switches.
 //
 // # Neighbours
 //
-// pkg/endpoint/cell wires both. bpf/lib/chained.h has the packets' side.
+// pkg/endpoint/cell wires the first two. bpf/lib/chained.h has the packets' side.
 //
 // # Rules
 //

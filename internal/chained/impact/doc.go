@@ -1,5 +1,6 @@
 // Package impact lists the open connections that enforcement or an uninstall would end. It asks the policies and
-// not past events, because an idle connection has none.
+// not past events, because an idle connection has none. Only the packets that no policy can allow come from
+// events (internal/chained/owndrops).
 //
 // Reporter answers GET /disruptions, which weir check enforcement prints.
 //

@@ -12,6 +12,7 @@ import (
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/internal/chained"
 	"github.com/weirnet/weir/internal/chained/connections"
+	"github.com/weirnet/weir/internal/chained/foreign"
 	"github.com/weirnet/weir/internal/chained/masquerade"
 	"github.com/weirnet/weir/internal/conntrack/nfct"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
@@ -40,16 +41,10 @@ func Note(rows []*endpoint.Row, node policytypes.Mode) gen.Component {
 	var audited, exempt int
 	enforced := map[string]bool{}
 	for _, r := range rows {
-		settings := r.SettingsInForce()
-		mode, isOwn := settings.Enforcement.Own()
-		if !isOwn {
-			mode = node
-		}
-
 		switch {
-		case mode == policytypes.ModeNever:
+		case foreign.IgnoresPolicies(r, node):
 			exempt++
-		case settings.Audit:
+		case r.SettingsInForce().Audit:
 			audited++
 		default:
 			enforced[r.Pod.Namespace] = true
@@ -78,6 +73,7 @@ type Reporter struct {
 	Explainer    why.Explainer
 	Masquerading *masquerade.Watcher
 	Frontends    Frontends
+	OwnDrops     *OwnDrops
 }
 
 // group stands for connections that differ only in the client's port.
@@ -93,7 +89,7 @@ type group struct {
 	presumed bool           // the server is only one of its backends
 }
 
-// Disruptions judges the node's open connections by the policies in force.
+// Disruptions judges the node's open connections by the policies in force, and adds what Weir would drop by itself.
 func (r Reporter) Disruptions(ctx context.Context) ([]gen.Disruption, error) {
 	groups, err := r.groups()
 	if err != nil {
@@ -111,7 +107,7 @@ func (r Reporter) Disruptions(ctx context.Context) ([]gen.Disruption, error) {
 		}
 	}
 
-	all := []gen.Disruption{}
+	all := append([]gen.Disruption{}, r.OwnDrops.disruptions(r.Explainer.Endpoints.Rows())...)
 	for d, count := range counts {
 		d.Connections = count
 		all = append(all, d)

@@ -11,7 +11,7 @@
 // # Rules
 //
 //   - Each reason has a line in the table of reasons.go.
-//   - A burst raises no warning, however large it is. A minute without drops ends a warning.
+//   - A burst raises no warning, however large it is, unless such packets passed in audit. A minute without drops ends a warning.
 //   - A sender outside raises none, unless it uses a Service or knows the addresses of pods.
 //   - Packets to the former address of a pod raise none, until somebody sends from it again. Clients may
 //     call such an address for ever, as after the reboot of a node.

@@ -32,6 +32,7 @@ type streak struct {
 	seconds     int
 	packets     uint64
 	example     flow.Flow
+	isCut       bool // such packets have passed before, so it is known that somebody needs them
 }
 
 func (s *streak) add(packets uint64, now time.Time) {
@@ -48,7 +49,8 @@ func (s *streak) add(packets uint64, now time.Time) {
 func (s *streak) ended(now time.Time) bool { return now.Sub(s.last) > maxPause }
 
 func (s *streak) lasts(now time.Time) bool {
-	return !s.ended(now) && s.seconds >= minSeconds && s.last.Sub(s.first) >= minSpan
+	isLong := s.seconds >= minSeconds && s.last.Sub(s.first) >= minSpan
+	return !s.ended(now) && (isLong || s.isCut)
 }
 
 type streakKey struct {
@@ -58,6 +60,9 @@ type streakKey struct {
 
 // Watcher turns lasting drops into warnings. It is safe for concurrent use.
 type Watcher struct {
+	// IsCut gets every flow, and reports the drops of packets that passed in audit. It may be nil.
+	IsCut func(*flow.Flow) bool
+
 	lookup func(netip.Addr) ipcache.Entry
 
 	mu      sync.Mutex
@@ -75,7 +80,8 @@ func (w *Watcher) Observe(f *flow.Flow) {
 	if f.HasPeers() && f.Source.Identity.IsUnknownPod() {
 		w.noteUnknownSender(f.Source.Addr)
 	}
-	if f.Type != flow.Drop || !w.counts(f) {
+	isCut := w.IsCut != nil && w.IsCut(f)
+	if f.Type != flow.Drop || (!isCut && !w.counts(f)) {
 		return
 	}
 
@@ -98,6 +104,7 @@ func (w *Watcher) Observe(f *flow.Flow) {
 	}
 	s.add(1, time.Now())
 	s.example = *f
+	s.isCut = s.isCut || isCut
 }
 
 // Run keeps the warnings up to date until ctx ends. Only with the tunnel does the nftables table drop

@@ -31,10 +31,11 @@ type Settings struct {
 // Tracker must not be changed after its first use.
 type Tracker struct {
 	Settings
-	Node   string
-	Tables *tables.Tables
-	Maps   *routermap.Maps
-	Loader *loader.Loader
+	Node    string
+	Chained bool
+	Tables  *tables.Tables
+	Maps    *routermap.Maps
+	Loader  *loader.Loader // not used if Chained
 	// Found stands for the endpoints until Run, so that a restart does not interrupt a router.
 	Found []endpoint.Record
 
@@ -51,6 +52,7 @@ func (t *Tracker) Placements() []routerpod.Placement {
 	txn := t.Tables.DB.ReadTxn()
 	return routerpod.Cluster{
 		Node:     t.Node,
+		Chained:  t.Chained,
 		Links:    t.links(),
 		Ranges:   t.Ranges,
 		Nodes:    append(statedb.Collect(t.Tables.Nodes.All(txn)), t.Tables.PeerNodes(txn)...),
@@ -122,7 +124,7 @@ func (t *Tracker) Admit(ctx context.Context, links map[netip.Prefix]int) (repair
 
 	replaced, err := t.Maps.Replace(links)
 	var programs map[string]loader.Program
-	if err == nil && len(links) > 0 {
+	if err == nil && len(links) > 0 && !t.Chained {
 		programs, err = t.Loader.Shared(ctx, loader.Router)
 	}
 	if err != nil {

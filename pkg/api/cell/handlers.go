@@ -95,6 +95,7 @@ type asked struct {
 	Gateways    *router.Router // nil: the egress gateway is off
 
 	Masquerading *masquerade.Watcher `optional:"true"` // only in chained mode
+	OwnDrops     *impact.OwnDrops    `optional:"true"` // likewise
 }
 
 func (c Config) newExplainer(m asked) why.Explainer {
@@ -140,7 +141,7 @@ func (c Config) newHandlers(m asked, explainer why.Explainer, denials *opendenia
 	if c.Chained { // an ADD takes no lease
 		shown.AwaitPod, shown.FixedAudit = leases.AwaitPod, true
 		leases.AwaitPod = func(context.Context, gen.PodRef) error { return foreign.NotChained() }
-		disruptions = impact.Reporter{Maps: m.Maps, Explainer: explainer, Masquerading: m.Masquerading, Frontends: m.Balancer}.Disruptions
+		disruptions = impact.Reporter{Maps: m.Maps, Explainer: explainer, Masquerading: m.Masquerading, Frontends: m.Balancer, OwnDrops: m.OwnDrops}.Disruptions
 	}
 	state := func() api.State {
 		s := m.state()

@@ -10,6 +10,7 @@ import (
 	"github.com/cilium/hive/cell"
 
 	"github.com/weirnet/weir/internal/chained/masquerade"
+	"github.com/weirnet/weir/internal/chained/owndrops"
 	"github.com/weirnet/weir/internal/egress"
 	"github.com/weirnet/weir/internal/egress/router"
 	"github.com/weirnet/weir/internal/encryption"
@@ -56,12 +57,13 @@ type Config struct {
 func (c Config) Module() startup.Module {
 	return startup.Module{
 		ID: "hubble", Does: "flows with their names",
-		Provide: []any{c.newRing, c.newParser, newPodsKnown, c.newEvents, c.newExporter, newDropWatcher, c.newRecorder},
+		Provide: []any{c.newRing, c.newParser, newPodsKnown, c.newEvents, c.newExporter, c.newOwnDrops, newDropWatcher, c.newRecorder},
 		Steps: []startup.Step{
 			startup.Loop("reading events", readEvents),
 			startup.Do("naming the events that have waited", announcePods, startup.Addresses),
 			startup.Loop("naming pods of other nodes", c.followPods),
 			startup.Loop("looking for lasting drops", c.watchDrops),
+			startup.Loop("saving the audited drops", saveOwnDrops),
 			startup.Loop("noting the former addresses of pods", followFormerPods),
 			startup.Loop("recording connections", c.record, startup.Runtime),
 			startup.Loop("exporting flows", func(ctx context.Context, e *export.Exporter) error { e.Run(ctx); return nil }),
@@ -97,7 +99,13 @@ func (c Config) newParser(ids *cache.Cache, repo *repository.Repository, rows *t
 	return p
 }
 
-func newDropWatcher(addresses *ipcache.IPCache) *drops.Watcher { return drops.New(addresses.Lookup) }
+func newDropWatcher(addresses *ipcache.IPCache, audited *owndrops.Record) *drops.Watcher {
+	w := drops.New(addresses.Lookup)
+	if audited != nil {
+		w.IsCut = audited.Observe
+	}
+	return w
+}
 
 type watched struct {
 	cell.In

@@ -19,6 +19,7 @@ const (
 
 	flagsEnd // SetFlags never changes higher bits
 
+	flagUnguarded  Flags = 1 << 8  // not a setting; see SetUnguarded
 	flagBalanced   Flags = 1 << 9  // not a setting; see SetBalanced
 	flagLeaving    Flags = 1 << 10 // of the node; see SetLeaving
 	flagAuditProxy Flags = 1 << 11 // of the node; see SetChained
@@ -53,13 +54,17 @@ func (c *Config) SetLimited(id uint16, limited bool) error {
 func (c *Config) SetReject(reject bool) error { return c.setFlag(0, flagReject, reject) }
 
 // SetChained chooses for the audited pods of chained mode whether their L7 rules use the proxy, and
-// whether their packets with a forged source are dropped.
+// whether their packets with the address of a node or of another pod are dropped.
 func (c *Config) SetChained(proxy, antiSpoof bool) error {
 	if err := c.setFlag(NodeID, flagAntiSpoof, antiSpoof); err != nil {
 		return err
 	}
 	return errors.Join(c.setFlag(NodeID, flagAuditProxy, proxy), c.setFlag(NodeID, flagLeaving, false))
 }
+
+// SetUnguarded chooses whether the packets of an endpoint in chained mode pass if only Weir's own checks would drop
+// them. With NodeID it holds for all endpoints, but not for their own connections, nor if they pose as others.
+func (c *Config) SetUnguarded(id uint16, on bool) error { return c.setFlag(id, flagUnguarded, on) }
 
 // SetBalanced chooses whether Weir, and not kube-proxy, translates the new flows of an audited endpoint in chained
 // mode. With NodeID it holds for all endpoints. It is for Weir's own programs.
