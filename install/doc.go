@@ -20,7 +20,8 @@
 // # Rules
 //
 // weir.yaml, docs/helm-values.md and the names of settings in the schema are generated.
-// All values of the chart are in its schema; other settings go through agent.settings.
+// All values of the chart are in its schema; other settings go through agent.settings. chart/templates/_check.tpl refuses
+// those that the agent would refuse.
 // The chart has no CRDs: the operator installs them. The agent may write only Events and Weir's own kinds.
 //
 // # Try it

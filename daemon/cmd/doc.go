@@ -21,4 +21,4 @@
 //	bin/weir-agent --help
 package cmd
 
-//go:generate go test -run TestTheSettingsPageIsCurrent . -update
+//go:generate go test -run Current . -update

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var update = flag.Bool("update", false, "write docs/settings.md again")
+var update = flag.Bool("update", false, "write docs/settings.md and the flags of the chart again")
 
 func settingsPage() string {
 	var b strings.Builder

@@ -295,9 +295,6 @@ and Argo CD also runs it when an Application is deleted without its resources.
 {{- if or (not .Values.kubeProxy) (ne $settings.ipam "kubernetes") (ne $settings.routing "native") }}
 {{- fail "in chained mode, kube-proxy and the other plugin keep their work; leave kubeProxy, ipam and routing at their defaults" }}
 {{- end }}
-{{- if not (has (get .Values.agent.settings "chained-mode" | default "audit") (list "audit" "enforce")) }}
-{{- fail "agent.settings.chained-mode must be audit or enforce" }}
-{{- end }}
 {{- $settings = omit $settings "ipam" "routing" "masquerade" "node-probe" "cni-exclusive" "cni-portmap" }}
 {{- else if $wasChained }}
 {{- fail "Weir runs in chained mode, and these values would make it replace the cluster's network; add --reuse-values, or uninstall it first" }}

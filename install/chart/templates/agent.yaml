@@ -1,3 +1,4 @@
+{{- include "weir.checkSettings" (list . (include "weir.settings" .)) -}}
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: weir, namespace: {{ .Release.Namespace }}}
