@@ -95,7 +95,11 @@ func (r *Record) Observe(f *flow.Flow) (isCut bool) {
 
 // isHarmless reports whether healthy pods meet such packets, and lose nothing with them.
 func isHarmless(f *flow.Flow) bool {
-	const fin, rst, psh = 1 << 0, 1 << 2, 1 << 3
+	const (
+		fin = 1 << 0
+		rst = 1 << 2
+		psh = 1 << 3
+	)
 
 	switch f.Reason {
 	case drop.NoServiceBackend, drop.ICMPUnrelated: // no connection exists, with Weir or without
