@@ -571,13 +571,19 @@ type Disruption struct {
 	Effect string `json:"effect"`
 	From   string `json:"from"`
 
-	// Namespace Of the pod whose policy decides.
+	// LastSeen With reason, when such a packet last passed.
+	LastSeen time.Time `json:"lastSeen,omitempty,omitzero"`
+
+	// Namespace Of the pod whose policy decides; empty if the enforcement of any namespace has this effect.
 	Namespace string `json:"namespace"`
 
 	// NeedsLookup The connections were judged by their address, but a DNS name may allow them.
 	NeedsLookup bool   `json:"needsLookup,omitempty,omitzero"`
 	Port        int    `json:"port"`
 	Protocol    string `json:"protocol"`
+
+	// Reason The drop reason, for packets that passed in audit and that no policy can allow. Their connections is 0.
+	Reason string `json:"reason,omitempty,omitzero"`
 
 	// Request Likewise, for a request to the proxy.
 	Request string `json:"request,omitempty,omitzero"`
