@@ -31,6 +31,9 @@ func TestOnlyOwnAddressesLeaveAPod(t *testing.T) {
 			{"a MAC of a group", func(p *packet) { p.srcMAC[0] |= 1 }, drop.InvalidSource},
 			{"multicast", func(p *packet) { p.dst = mustAddr(pick(p.src, "224.0.0.251", "ff02::fb")) }, drop.Multicast},
 			{"broadcast", func(p *packet) { p.dst = mustAddr(pick(p.src, "255.255.255.255", "ff02::1")) }, drop.Multicast},
+			{"the last group", func(p *packet) { p.dst = mustAddr(pick(p.src, "239.255.255.255", "ffff::1")) }, drop.Multicast},
+			{"the first address of class E", func(p *packet) { p.dst = pick(p.src, mustAddr("240.0.0.0"), p.dst) }, drop.Forwarded},
+			{"the last one", func(p *packet) { p.dst = pick(p.src, mustAddr("255.255.255.254"), p.dst) }, drop.Forwarded},
 			{"itself", func(p *packet) { p.dst = p.src }, drop.Self},
 		} {
 			p := good
@@ -50,6 +53,22 @@ func TestOnlyOwnAddressesLeaveAPod(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestPodsMayHaveAddressesOfClassE(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("clang-19"))
+	n, a, _ := openPair(t)
+	c := n.add(30, 3003, 0, "240.0.0.3", "fd00::3")
+	n.apply(c, slotAllow, 1)
+
+	for _, flags := range []string{"S", "A", "A"} {
+		if r := n.from(a, between(a, a.v4, c.v4).tcp(1000, 80, flags).frame(t)); r.act != actRedirect {
+			t.Errorf("%s from a pod: verdict %d, %s", flags, r.act, r.dropped())
+		}
+		if r := n.to(c, between(nil, outside(v4), c.v4).tcp(1000, 80, flags).frame(t)); r.act != actOK {
+			t.Errorf("%s from the node: verdict %d, %s", flags, r.act, r.dropped())
+		}
+	}
 }
 
 func TestOnlyOwnAddressesEnterAPod(t *testing.T) {

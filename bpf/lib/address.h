@@ -41,11 +41,14 @@ static __always_inline void fill_end(struct lb_addr *end, const __be32 *addr, __
 	end->family = family;
 }
 
+/* Also true for 255.255.255.255. The rest of 240.0.0.0/4 is unicast. */
 static __always_inline bool is_multicast(const __be32 *addr, const __u8 family)
 {
 	__u8 first = addr[0] & 0xff;
 
-	return family == FAMILY_V4 ? first >= 224 : first == 0xff; /* with class E and broadcast */
+	if (family != FAMILY_V4)
+		return first == 0xff;
+	return unlikely(first >= 224) && (first < 240 || addr[0] == ~0u);
 }
 
 /* The pod of this node that has an address; NULL: none has it. */

@@ -49,7 +49,7 @@ func hostPrefix(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen
 func (s *State) routing(device int) routing {
 	want := routing{map[netip.Addr]types.MAC{}, map[routeKey]target{}, map[rule]bool{}}
 	intoDevice := func(table int, prefix netip.Prefix, mac types.MAC, path Path) {
-		nextHop := NextHop(mac, prefix.Addr().Is6())
+		nextHop := s.Network.nextHop(mac, prefix.Addr().Is6())
 		want.neighbours[nextHop] = mac
 		want.routes[routeKey{table, prefix, deviceMetric}] = target{device, nextHop, path}
 	}

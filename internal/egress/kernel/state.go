@@ -114,8 +114,19 @@ func NextHop(mac types.MAC, ipv6 bool) netip.Addr {
 		copy(address[10:], mac[:])
 		return netip.AddrFrom16(address)
 	}
-	const reserved = 0xf0 // no host has an address of 240.0.0.0/4
-	return netip.AddrFrom4([4]byte{reserved | mac[2], mac[3], mac[4], mac[5]})
+	const classE = 0xf0
+	return netip.AddrFrom4([4]byte{classE | mac[2], mac[3], mac[4], mac[5]})
+}
+
+// nextHop is NextHop, unless this node may have that address: Linux refuses such a route.
+// The neighbour then lies in 0.0.0.0/8, which no network uses.
+func (n Network) nextHop(mac types.MAC, ipv6 bool) netip.Addr {
+	hop := NextHop(mac, ipv6)
+	inPool := slices.ContainsFunc(n.Pools, func(p netip.Prefix) bool { return p.Contains(hop) })
+	if hop.Is4() && (inPool || slices.Contains(n.Own, hop)) {
+		return netip.AddrFrom4([4]byte{0, mac[3], mac[4], mac[5]})
+	}
+	return hop
 }
 
 // ownSource returns the translation by which this node sends a route's packets of one family, and its

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"go4.org/netipx"
 
 	"github.com/weirnet/weir/internal/egress/kernel"
 	"github.com/weirnet/weir/internal/egress/plan"
@@ -61,6 +62,25 @@ func TestTheReleasedRoutingOfASecondUplinkIsTakenOverUnchanged(t *testing.T) {
 
 		requireTakenOver(t, f.Path("second-uplink"), stateOfScene(t, f, further, "second-uplink/policy.yaml"))
 	})
+}
+
+func TestAGatewayMayHaveTheAddressOfANextHop(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("ip"), testutils.Tool("nft"))
+	shellIn(t, "", "ip link set lo up; ip address add 240.0.0.1/32 dev lo")
+	path := kernel.Path{Local: addr("198.19.0.1"), Remote: addr("198.19.0.2")}
+	state := &kernel.State{
+		Network: kernel.Network{
+			Node: "n1", Port: 8473, MTU: 1450, IPv4: true, Inside: &netipx.IPSet{},
+			Pools:   []netip.Prefix{prefix("240.0.0.0/24")},
+			Returns: map[netip.Prefix]kernel.Path{prefix("240.0.1.0/24"): path},
+		},
+		Translations: []kernel.Translation{{MAC: [6]byte{3, 1, 2, 3, 4, 5}, Addresses: []netip.Addr{path.Local}}},
+	}
+
+	stateDir := t.TempDir()
+	require.NoError(t, kernel.NewWriter(stateDir).Apply(t.Context(), state))
+	require.Regexp(t, `240.0.1.0/24 .* dev weir_egress`, shellIn(t, "", listRouting))
+	require.NoError(t, kernel.Remove(t.Context(), stateDir))
 }
 
 func shellIn(t *testing.T, dir, script string) string {

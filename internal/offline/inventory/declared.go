@@ -67,12 +67,12 @@ func (inv *Inventory) addAPICallers(o object) error {
 
 // Declared returns an example of each call that is certain, by the cluster's objects or by the DeclaredPorts of policies.
 func (inv *Inventory) Declared(policies []k8s.Object) (calls []*traffic.Connection, err error) {
-	clients := map[string]netip.Addr{ // from ranges that no network uses
-		labels.NameRemoteNode:    netip.MustParseAddr("240.0.0.1"),
-		labels.NameKubeAPIServer: netip.MustParseAddr("240.0.0.2"),
-		labels.NameWorldIPv4:     netip.MustParseAddr("240.0.0.3"),
+	clients := map[string]netip.Addr{ // no network uses 0.0.0.0/8
+		labels.NameRemoteNode:    netip.MustParseAddr("0.0.0.1"),
+		labels.NameKubeAPIServer: netip.MustParseAddr("0.0.0.2"),
+		labels.NameWorldIPv4:     netip.MustParseAddr("0.0.0.3"),
 	}
-	server := netip.MustParseAddr("240.1.0.0")
+	server := netip.MustParseAddr("0.1.0.0")
 	add := func(namespace string, podLabels map[string]string, protocol types.Proto, port uint16, entities ...string) {
 		pod := labels.Pod{Namespace: namespace, Cluster: "default", Labels: podLabels}
 		to := &history.End{Labels: labels.PodLabels(pod).Strings()}

@@ -24,7 +24,7 @@ type Examples struct {
 
 // NewExamples takes the name of the cluster.
 func (inv *Inventory) NewExamples(cluster string) *Examples {
-	unused := netip.MustParseAddr("240.2.0.0")
+	unused := netip.MustParseAddr("0.2.0.0")
 	return &Examples{inventory: inv, cluster: cmp.Or(cluster, "default"), addrs: map[*history.End]netip.Addr{}, last: unused}
 }
 

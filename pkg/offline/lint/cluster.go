@@ -96,7 +96,7 @@ func (l *linter) newCluster(more []simulate.Pod) (*cluster, error) {
 	for _, p := range l.parts {
 		w.Policies = append(w.Policies, p.policy)
 	}
-	next := netip.MustParseAddr("240.0.0.1") // of a block that nobody uses
+	next := netip.MustParseAddr("0.0.0.1") // of a block that nobody uses
 	for _, p := range slices.Concat(l.distinctPods(), more) {
 		if len(p.Addrs) == 0 {
 			p.Addrs = []netip.Addr{next}

@@ -40,8 +40,10 @@ func (c *Cluster) Exposures() (out []Exposure) {
 	return out
 }
 
-// unrouted holds the blocks for carriers' NAT and for benchmarks, which net/netip calls global.
-var unrouted = []netip.Prefix{netip.MustParsePrefix("100.64.0.0/10"), netip.MustParsePrefix("198.18.0.0/15")}
+// unrouted holds the blocks for carriers' NAT and for benchmarks, and class E, which net/netip calls global.
+var unrouted = []netip.Prefix{
+	netip.MustParsePrefix("100.64.0.0/10"), netip.MustParsePrefix("198.18.0.0/15"), netip.MustParsePrefix("240.0.0.0/4"),
+}
 
 func isPublic(r Region) bool {
 	if r.Prefix.Bits() < 3 {
