@@ -1,7 +1,10 @@
 package bpf_test
 
 import (
+	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/testutils"
@@ -68,7 +71,7 @@ func TestN41ABucketHoldsItsDirection(t *testing.T) {
 		passed("what the pod sends outside", func() result { return n.from(a, out) }, 4, actOK)
 		in := between(nil, outside(f), theirs).udp(53, 1000, "a").frame(t)
 		n.limit(b, ingress, 2*cost-cost/2)
-		passed("what the pod gets from outside", func() result { return n.to(b, in) }, 2, actOK)
+		passed("what the pod gets from outside", func() result { return n.via(b, 2, in) }, 2, actOK)
 
 		if n.counted(drop.Policy, egress)+n.counted(drop.Policy, ingress)+n.counted(drop.PolicyDeny, egress)+n.counted(drop.PolicyDeny, ingress) != 0 {
 			t.Error("drops are counted as those of policy")
@@ -91,4 +94,37 @@ func TestN41APacketLongerThanTheBurstPasses(t *testing.T) {
 	if r := n.from(a, frame); r.act != actShot || r.dropped() != drop.Bandwidth {
 		t.Errorf("the second: verdict %d, %s", r.act, r.dropped())
 	}
+}
+
+func TestOnlyShortFlowsOfTheNodeOverdrawABucket(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("clang-19"))
+	both(t, func(t *testing.T, f family) {
+		const uplink, kilobyte = 2, 1024
+		n, a, b := openPair(t)
+		host := mustAddr(pick(b.addr(f), "10.0.0.254", "fd00::ffff"))
+		toPod, fromPod := between(nil, host, b.addr(f)), between(b, b.addr(f), host)
+		body := strings.Repeat("x", kilobyte)
+		passing := func(tries int, send func(i uint16) result) (passed int) {
+			for i := range uint16(tries) {
+				if send(i).act != actShot {
+					passed++
+				}
+			}
+			return passed
+		}
+
+		n.limit(b, ingress, 1)
+		n.limit(b, egress, 1)
+		require.Equal(t, 1, passing(5, func(uint16) result { return n.via(b, uplink, toPod.udp(1, 9, body).frame(t)) }), "from outside, with the node's address")
+		require.Equal(t, 1, passing(5, func(uint16) result { return n.from(b, fromPod.udp(2, 9, body).frame(t)) }), "from the pod to the node")
+		require.EqualValues(t, actShot, n.from(a, between(a, a.addr(f), b.addr(f)).tcp(3, 80, "S").frame(t)).act, "from another pod")
+
+		for _, flags := range [][2]string{{"S", "SA"}, {"A", "A"}, {"FA", "FA"}} {
+			require.EqualValues(t, actOK, n.to(b, toPod.tcp(4, 80, flags[0]).frame(t)).act, "a probe's %s", flags[0])
+			require.EqualValues(t, actOK, n.from(b, fromPod.tcp(80, 4, flags[1]).frame(t)).act, "its answer %s", flags[1])
+		}
+
+		require.InDelta(t, 30, passing(100, func(uint16) result { return n.to(b, toPod.udp(5, 9, body).frame(t)) }), 2, "a long flow of the node")
+		require.InDelta(t, 210, passing(400, func(i uint16) result { return n.to(b, toPod.udp(1000+i, 9, body).frame(t)) }), 10, "many short ones")
+	})
 }

@@ -237,7 +237,7 @@ static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, cons
 	err = admit(skb, p, family, &key, e, &j);
 	if (unlikely(err))
 		return err;
-	err = within_bandwidth(skb, p, owner, DIR_EGRESS);
+	err = within_bandwidth(skb, p, &key, owner, DIR_EGRESS);
 #ifdef ENABLE_L7
 	if (p->leg != LEG_DIRECT && !err)
 		return lb_translate(skb, p, false) ?: deliver_proxy(skb, p);
@@ -254,7 +254,7 @@ static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, cons
 		return deliver_neighbour(skb, family, NULL);
 	if (unlikely(p->ttl <= 1) && !(p->lb & LB_REPLY)) /* the stack sends "time exceeded" to the source, which must be the pod's */
 		return deliver_node(skb);
-	err = within_bandwidth(skb, p, peer, DIR_INGRESS);
+	err = within_bandwidth(skb, p, &key, peer, DIR_INGRESS);
 	return unlikely(err) ? err : deliver_local(skb, p, family, to);
 }
 
@@ -468,7 +468,7 @@ static __always_inline int to_ip(struct __sk_buff *skb, struct packet *p, const 
 		err = lb_turn_back(skb, p);
 	if (unlikely(err))
 		return err;
-	err = within_bandwidth(skb, p, p->owner, DIR_INGRESS);
+	err = within_bandwidth(skb, p, &key, p->owner, DIR_INGRESS);
 	return !err && is_from_uplink(skb) ? deliver_from_uplink(skb, p) : err;
 }
 

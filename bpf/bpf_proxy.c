@@ -58,7 +58,7 @@ static __always_inline int from_proxy(struct __sk_buff *skb, struct packet *p, c
 #else
 		return deliver_node(skb);
 #endif
-	err = within_bandwidth(skb, p, peer, DIR_INGRESS);
+	err = within_bandwidth(skb, p, &key, peer, DIR_INGRESS);
 	if ((p->lb & LB_REPLY) && !err)
 		err = lb_turn_back(skb, p);
 	if (err)
