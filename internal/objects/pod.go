@@ -3,6 +3,7 @@ package objects
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -47,7 +48,7 @@ func Pod(d k8s.Document, p *corev1.Pod, o Options) (*workload.Pod, []workload.Na
 	}
 	row.NamedPorts = WithNames(ports)
 	if !p.Spec.HostNetwork {
-		row.HostPorts = hostPortsOf(p.Spec.Containers)
+		row.HostPorts = podHostPorts(&p.Spec)
 	}
 
 	ips := p.Status.PodIPs
@@ -84,7 +85,7 @@ func PodPorts(d k8s.Document, at string, inits, containers []Container) (out []w
 		if err != nil {
 			return nil, err
 		}
-		if ctr.RestartPolicy != nil && *ctr.RestartPolicy == corev1.ContainerRestartPolicyAlways {
+		if isSidecar(ctr.RestartPolicy) {
 			out = append(out, ports...)
 		}
 	}
@@ -97,6 +98,10 @@ func PodPorts(d k8s.Document, at string, inits, containers []Container) (out []w
 		out = append(out, ports...)
 	}
 	return out, nil
+}
+
+func isSidecar(policy *corev1.ContainerRestartPolicy) bool {
+	return policy != nil && *policy == corev1.ContainerRestartPolicyAlways
 }
 
 // WithNames returns the ports that have a name.
@@ -153,6 +158,19 @@ func conditionOf(p *corev1.Pod) workload.Condition {
 		return workload.Terminating
 	}
 	return workload.Ready
+}
+
+// podHostPorts returns those of all containers. An init container that ends may declare the same
+// host port as a later container, which then gets it.
+func podHostPorts(spec *corev1.PodSpec) []workload.HostPort {
+	sidecars := slices.DeleteFunc(slices.Clone(spec.InitContainers), func(c corev1.Container) bool { return !isSidecar(c.RestartPolicy) })
+	all := hostPortsOf(slices.Concat(spec.Containers, sidecars))
+	for _, h := range hostPortsOf(spec.InitContainers) {
+		if !slices.ContainsFunc(all, func(other workload.HostPort) bool { return other.Proto == h.Proto && other.Port == h.Port }) {
+			all = append(all, h)
+		}
+	}
+	return all
 }
 
 // hostPortsOf leaves out the host ports that a kubelet would refuse. PodPorts has checked the other fields.
