@@ -10,6 +10,7 @@
  */
 #include "lib/common.h"
 #include "lib/netfilter.h"
+#include "lib/ports.h"
 #include "lib/related.h"
 
 #define MARK_AGENT 0x0e000000 /* of the agent's own sockets; see pkg/datapath/netfilter */
@@ -49,7 +50,7 @@ struct {
 	__type(value, __u32);
 } weir_hosttunnel SEC(".maps");
 
-/* The first source port that other nodes give to the outside clients which they forward; 0: none. */
+/* NAT_FIRST_NODE_PORT if the source port tells the outside clients that other nodes forward, else 0. */
 struct {
 	__uint(type, BPF_MAP_TYPE_ARRAY);
 	__uint(max_entries, 1);
@@ -88,7 +89,7 @@ static __always_inline void identify_forwarded(const struct packet *p, __be16 cl
 	    (p->protocol != IPPROTO_TCP && p->protocol != IPPROTO_UDP))
 		return;
 	first = only_element(&weir_hostfwd);
-	if (!first || !*first || bpf_ntohs(client_port) < *first)
+	if (!first || !*first || !is_forwarded_port(client_port))
 		return;
 	*identity = p->family == FAMILY_V4 ? IDENTITY_WORLD_IPV4 : IDENTITY_WORLD_IPV6;
 	*prefix_identity = p->family == FAMILY_V4 ? IDENTITY_FORWARDED_IPV4 : IDENTITY_FORWARDED_IPV6;

@@ -16,13 +16,14 @@
  */
 #pragma once
 #include "conntrack.h"
+#include "ports.h"
 #include "tuples.h"
 
 #define NAT_TIME_WAIT 60 /* seconds for which a backend may remember the source port of a closed connection */
 
 #define NAT_PORT_TRIES 32
-#define NAT_FIRST_POD_PORT 1024
-#define NAT_FIRST_NODE_PORT 61000 /* above the ports of masquerading and the usual ephemeral ports */
+#define NAT_FIRST_POD_PORT FIRST_UNPRIVILEGED_PORT
+#define NAT_FIRST_PRIVILEGED_POD_PORT 512
 
 struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
@@ -238,20 +239,35 @@ OUT_OF_LINE int reserve_source(const struct nat_flow *f, __u32 patient)
 	return __sync_val_compare_and_swap(&e->checked, checked, f->checked) == checked && !lru_update(&weir_nat, &key, f);
 }
 
-/* Gives f->source a port from first on. The order of the tries depends only on the flow, so a
- * flow that was pushed out of the table usually gets its port again. Returns 0 or a negative drop
- * reason. */
-OUT_OF_LINE int choose_port(struct nat_flow *f, __u32 first)
+/* Gives f->source one of count ports from first on. The order of the tries depends only on the flow,
+ * so a flow that was pushed out of the table usually gets its port again. Returns 0 or a negative
+ * drop reason. */
+OUT_OF_LINE int choose_among(struct nat_flow *f, __u32 first, __u32 count)
 {
-	if (!f || first > 65535)
+	if (!f)
 		return -DROP_SNAT_EXHAUSTED;
 #pragma nounroll
 	for (__u32 i = 0; i < NAT_PORT_TRIES; i++) {
-		f->source.port = bpf_htons(first + hash_end(&f->client, (i + 1) << 16) % (65536 - first));
+		f->source.port = bpf_htons(first + hash_end(&f->client, (i + 1) << 16) % count);
 		if (reserve_source(f, i < NAT_PORT_TRIES / 2))
 			return 0;
 	}
 	return -DROP_SNAT_EXHAUSTED;
+}
+
+/* Gives f->source a port of the client's class; first is NAT_FIRST_POD_PORT or NAT_FIRST_NODE_PORT.
+ * When the privileged ports run out, a client gets another one and is not dropped: a server of NTP or
+ * syslog may have thousands of such clients, and does not mind. Returns 0 or a negative drop reason. */
+static __always_inline int choose_port(struct nat_flow *f, __u32 first)
+{
+	if (is_privileged(f->client.port)) {
+		const bool of_node = first == NAT_FIRST_NODE_PORT;
+
+		if (!choose_among(f, of_node ? NAT_FIRST_PRIVILEGED_NODE_PORT : NAT_FIRST_PRIVILEGED_POD_PORT,
+				  of_node ? NAT_PRIVILEGED_NODE_PORTS : FIRST_UNPRIVILEGED_PORT - NAT_FIRST_PRIVILEGED_POD_PORT))
+			return 0;
+	}
+	return choose_among(f, first, 65536 - first);
 }
 
 /* Writes all entries of a flow but that of reserve_source. The main entry comes last, and keeps

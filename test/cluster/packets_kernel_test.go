@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/vishvananda/netlink"
 
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/internal/testmode"
@@ -124,6 +125,18 @@ func TestMasqueradeOnlyToTheOutside(t *testing.T) {
 			require.Equal(t, nodes[0].Uplink[i], from.Addr())
 			require.True(t, from.Port() >= 1024 && from.Port() <= 60999, from)
 		}
+		require.Equal(t, seenBy(host, outside.Addresses[i]), seenBy(host, outside.Addresses[i]), "two peers of one socket")
+
+		for _, port := range []uint16{123, 549, 600, 1023, 1024, 41641, 60999} {
+			client = udp(t, p.a.Netns, a, port)
+			require.Equal(t, port, seenBy(host, outside.Addresses[i]).Port())
+		}
+		for _, port := range []uint16{550, 599} { // those of forwarded clients
+			client = udp(t, p.a.Netns, a, port)
+			from := seenBy(host, outside.Addresses[i])
+			require.True(t, from.Port() >= 600 && from.Port() <= 1023, from)
+		}
+
 		require.NoError(t, p.n1.Try(p.a.Netns, a, outside.Addresses[i], tcp80))
 		box.Sh(t, p.a.Netns, "ping -c1 -W10 -s3000 %s", outside.Addresses[i])
 	}
@@ -161,7 +174,10 @@ func TestMasqueradeLosesNoMoreLookupsThanABareRule(t *testing.T) {
 	}
 	box.Sh(t, p.Node(), "ip route del %s", lab.NodeSpecs(1)[0].Pools[0])
 	lookups := func() int {
-		return lostAnswers(t, clients, udp(t, p.Record.Hosts[0].Netns, outside.Addresses[0], 0))
+		resolver := udp(t, p.Record.Hosts[0].Netns, outside.Addresses[0], 53)
+		defer resolver.Close()
+		require.NoError(t, p.n1.Node().Do(func() error { return netlink.ConntrackTableFlush(netlink.ConntrackTable) })) // so that each lookup is a new flow
+		return lostAnswers(t, clients, resolver)
 	}
 	ours := lookups() + lookups()
 	restart(t, p.n1, "--masquerade=off")

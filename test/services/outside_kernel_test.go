@@ -379,7 +379,7 @@ func (s *site) ownPorts() {
 	s.service("", s.stranger)
 	// The node talks to the backend too: from the node port, and from a port that is given to clients.
 	own := ways(s.n1, s.stranger.addrs, targetPort)
-	for _, port := range []uint16{nodePort, 61000} {
+	for _, port := range []uint16{nodePort, 550, 61000} {
 		for i := range own {
 			own[i].port = port
 		}
@@ -479,6 +479,17 @@ func (s *site) otherPolicies() {
 	s.unanswered(s.allKinds(s.client))
 	s.toldOn(s.n1, "denied")
 	s.reach(ways(s.far, s.n1.addrs, nodePort), s.n1, s.far.addrs)
+
+	s.service("", s.n2) // a privileged port does not give a forwarded client the rights of n1
+	s.unanswered(fromPort(700, ways(s.client, s.n1.addrs, nodePort)))
+	s.reach(fromPort(700, ways(s.n1, s.n2.addrs, targetPort)), s.n2, s.n1.addrs)
+}
+
+func fromPort(port uint16, all []way) []way {
+	for i := range all {
+		all[i].port = port
+	}
+	return all
 }
 
 func (s *site) drift() {

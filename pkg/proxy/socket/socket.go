@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"net/netip"
 	"strings"
@@ -111,10 +112,24 @@ func Dial(ctx context.Context, network string, client, server netip.AddrPort, is
 		if isWorld() {
 			further = []option{forwardedTTL}
 		}
-		c, err = dial(netip.AddrPortFrom(client.Addr(), 0), further...)
+		c, err = dial(withOtherPort(client), further...)
 	}
 	if err != nil {
 		return nil, err
 	}
 	return c, nil
+}
+
+// withOtherPort leaves the choice to the kernel, unless the port is privileged: some servers trust only those.
+func withOtherPort(client netip.AddrPort) netip.AddrPort {
+	const first, firstUnprivileged = 600, 1024
+	if client.Port() >= firstUnprivileged {
+		return netip.AddrPortFrom(client.Addr(), 0)
+	}
+
+	port := first + rand.N[uint16](firstUnprivileged-first)
+	if port == client.Port() {
+		port--
+	}
+	return netip.AddrPortFrom(client.Addr(), port)
 }
