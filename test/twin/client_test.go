@@ -220,7 +220,7 @@ func (c *client) checkAnswer(f *flow, text []byte) error {
 	}
 	remembered := time.Since(f.answered) < shortestMemory
 	f.answered = time.Now()
-	c.seen.note(subject{sourceAddress, "at " + f.server, f.way}, c.kindOf(netip.MustParseAddrPort(source).Addr()))
+	c.noteSource(f, netip.MustParseAddrPort(source))
 	if !c.ways[f.way].balanced() || c.transport == tcp && former != "" {
 		return nil
 	}
@@ -243,6 +243,15 @@ func (c *client) checkAnswer(f *flow, text []byte) error {
 		return errors.New("the client loses its affinity")
 	}
 	return nil
+}
+
+func (c *client) noteSource(f *flow, source netip.AddrPort) {
+	at := "at " + f.server
+	c.seen.note(subject{sourceAddress, at, f.way}, c.kindOf(source.Addr()))
+	c.seen.note(subject{portClass, at, f.way}, map[bool]string{true: "privileged", false: "unprivileged"}[source.Port() < 1024])
+	if c.comparesPort {
+		c.seen.note(subject{keptPort, at, f.way}, fmt.Sprint(int(source.Port()) == f.conn.LocalAddr().(*net.UDPAddr).Port))
+	}
 }
 
 // kindOf names the kind of a source address.
@@ -279,7 +288,7 @@ func (c *client) report(what, phase string, flows []*flow, ways []int) []int {
 
 // talk uses the pool, which it opens at first, and makes a burst of short flows.
 func (c *client) talk(phase string) {
-	poolPort, all := 5000+2*c.slot, []int{0, 1, 2}[:len(c.ways)]
+	poolPort, all := c.poolPort(), []int{0, 1, 2}[:len(c.ways)]
 	if c.open == nil {
 		if c.addsRoute {
 			c.seen.note(subject{"a route via the gateway", phase, 0}, c.addRoute())

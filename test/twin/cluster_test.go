@@ -207,20 +207,24 @@ func (c *cluster) connectHosts() {
 		ip address add 198.19.0.254/24 dev lan; ip address add fd00:19::fe/64 dev lan
 		ip route add 100.64.0.0/16 via %s; ip route add 2001:db8:80::/64 via %s`, nodes[0].addrs[0], nodes[0].addrs[1])
 	for _, h := range slices.Concat(nodes, []host{outside, narrow}) {
-		c.sh("router", "ip link add name %s up type veth peer name eth0 netns %s", h, c.netns(h.name))
-		gateways := addrs("198.19.0.254", "fd00:19::fe")
-		if v4, v6 := podPrefixes(h.node); h.isNode() {
-			c.sh("router", "ip link set %s master lan; ip route add %s via %s; ip route add %s via %s", h, v4, h.addrs[0], v6, h.addrs[1])
-		} else {
-			gateways = [2]netip.Addr{h.addrs[0].Prev(), h.addrs[1].Prev()}
-			c.sh("router", "ip address add %s/24 dev %s; ip address add %s/64 dev %[2]s", gateways[0], h, gateways[1])
-		}
-		c.sh(h.name, `ip link set eth0 up; ip address add %s/24 dev eth0; ip address add %s/64 dev eth0
-			ip route add default via %s; ip route add default via %s`, h.addrs[0], h.addrs[1], gateways[0], gateways[1])
+		c.connectToRouter(h)
 	}
 	for _, a := range narrow.addrs {
 		c.sh("router", "ip route add %s dev narrow mtu lock %d", a, narrowMTU)
 	}
+}
+
+func (c *cluster) connectToRouter(h host) {
+	c.sh("router", "ip link add name %s up type veth peer name eth0 netns %s", h, c.netns(h.name))
+	gateways := addrs("198.19.0.254", "fd00:19::fe")
+	if v4, v6 := podPrefixes(h.node); h.isNode() {
+		c.sh("router", "ip link set %s master lan; ip route add %s via %s; ip route add %s via %s", h, v4, h.addrs[0], v6, h.addrs[1])
+	} else {
+		gateways = [2]netip.Addr{h.addrs[0].Prev(), h.addrs[1].Prev()}
+		c.sh("router", "ip address add %s/24 dev %s; ip address add %s/64 dev %[2]s", gateways[0], h, gateways[1])
+	}
+	c.sh(h.name, `ip link set eth0 up; ip address add %s/24 dev eth0; ip address add %s/64 dev eth0
+		ip route add default via %s; ip route add default via %s`, h.addrs[0], h.addrs[1], gateways[0], gateways[1])
 }
 
 // forwardAPI offers the API server on a node's loopback address.

@@ -18,6 +18,8 @@ const (
 	openFlows     = "open flows"
 	newFlows      = "new flows"
 	sourceAddress = "the source"
+	portClass     = "the class of the source port"
+	keptPort      = "the client's own source port"
 	handshakes    = "complete handshakes"
 	silence       = "the silence of a resolver"
 	stalls        = "a worker's long wait for an empty connection"

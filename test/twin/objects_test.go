@@ -41,8 +41,17 @@ func (w *twin) createHosts() {
 }
 
 func (w *twin) createPod(p host) {
-	w.request(http.MethodPost, apiPods, `{metadata: {name: %s, labels: {app: %[1]s}}, spec: {nodeName: n%d, containers: [{name: c, image: c,
-  ports: [{containerPort: %d, hostPort: %d}, {containerPort: %[3]d, hostPort: %d, protocol: UDP}]}]}}`, p, p.node, serverPort, p.hostPort)
+	ports := fmt.Sprintf("ports: [{containerPort: %d, hostPort: %d}, {containerPort: %[1]d, hostPort: %[2]d, protocol: UDP}]", serverPort, p.hostPort)
+	containers, annotations := "containers: [{name: c, image: c, "+ports+"}]", ""
+	switch p {
+	case withSidecar:
+		containers = "containers: [{name: c, image: c}], initContainers: [{name: s, image: s, restartPolicy: Always, " + ports + "}]"
+	case limited:
+		annotations = "kubernetes.io/ingress-bandwidth: 1k, kubernetes.io/egress-bandwidth: 1k"
+	}
+
+	w.request(http.MethodPost, apiPods, "{metadata: {name: %s, labels: {app: %[1]s}, annotations: {%s}}, spec: {nodeName: n%d, %s}}",
+		p, annotations, p.node, containers)
 	w.request(http.MethodPatch, apiPods+"/"+p.name+"/status", "status: {phase: Running, podIP: %q, podIPs: [{ip: %[1]q}, {ip: %q}]}", p.addrs[0], p.addrs[1])
 }
 

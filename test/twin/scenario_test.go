@@ -75,6 +75,9 @@ type scenario struct {
 	closed    bool // nothing listens on the target port
 	guarded   bool // the target port is guardedPort
 	addsRoute bool // via its gateway, as a VPN client does
+
+	privileged   bool // the bound ports are below 1024
+	comparesPort bool // no other UDP flow can have taken the bound ports
 }
 
 func oneOf[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
@@ -126,6 +129,7 @@ func (s *scenario) String() string {
 		"bound ports": s.bound, "affinity": s.affinity, "externalTrafficPolicy Local": s.local, "closed port": s.closed, "adds a route": s.addsRoute,
 	}
 	options["under an egress deny"] = s.guarded
+	options["privileged ports"] = s.privileged
 	options[fmt.Sprint(s.condition, " ", s.rule)] = s.rule != ""
 	options[fmt.Sprint("one worker and ", s.disturbance)] = s.disturbance != ""
 	maps.DeleteFunc(options, func(_ string, on bool) bool { return !on })
@@ -149,6 +153,14 @@ func balancerIPs(service int) [2]netip.Addr {
 }
 
 func nodePort(service int) uint16 { return uint16(30000 + service) }
+
+// poolPort returns the bound port of the pool. The short flows have the next one.
+func (s *scenario) poolPort() int {
+	if s.privileged {
+		return 100 + 2*(s.slot%250) // below those to which a colliding flow moves
+	}
+	return 5000 + 2*s.slot
+}
 
 func (s *scenario) targetPort() uint16 {
 	if s.rule != "" {

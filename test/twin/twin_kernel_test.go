@@ -49,13 +49,16 @@ func TestNoApplicationCanTellWeirFromPlainLinux(t *testing.T) {
 	}
 	w := startTwin(t, bin, *modeNames)
 	w.addVPN()
+	w.addUnusualHosts()
 	w.eachCluster(func(c *cluster) {
 		if !c.isPlain() && !c.audits() {
 			c.denyEgress()
 		}
 	})
 	if *only < 0 {
-		w.playRound(icmpScenarios(), false)
+		stopFlood := w.floodLimitedPod()
+		w.playRound(slices.Concat(icmpScenarios(), unusualScenarios()), false)
+		stopFlood()
 	}
 
 	for round, begin := 0, time.Now(); round < *rounds || time.Since(begin) < *duration; round++ {
@@ -67,6 +70,8 @@ func TestNoApplicationCanTellWeirFromPlainLinux(t *testing.T) {
 				s.useVPN()
 			} else if i%8 == 2 {
 				s.callUnderDeny()
+			} else if i%8 == 6 {
+				s.usePrivilegedPorts()
 			}
 			if *only < 0 || *only == i {
 				scenarios = append(scenarios, s)
