@@ -174,7 +174,7 @@ func TestMasqueradeLosesNoMoreLookupsThanABareRule(t *testing.T) {
 	}
 	box.Sh(t, p.Node(), "ip route del %s", lab.NodeSpecs(1)[0].Pools[0])
 	lookups := func() int {
-		resolver := udp(t, p.Record.Hosts[0].Netns, outside.Addresses[0], 53)
+		resolver := udp(t, p.Node(), netip.MustParseAddr("198.19.0.254"), 53) // the outside host has a server on that port
 		defer resolver.Close()
 		require.NoError(t, p.n1.Node().Do(func() error { return netlink.ConntrackTableFlush(netlink.ConntrackTable) })) // so that each lookup is a new flow
 		return lostAnswers(t, clients, resolver)
