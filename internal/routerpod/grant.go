@@ -33,7 +33,7 @@ var grantForm = regexp.MustCompile(`^([a-z0-9-]+)/((?:(?i:` + strings.Join(Kinds
 
 // Unroutable has the blocks that cannot lie behind a router. The last is the source of a pod that is its own backend.
 var Unroutable = []string{
-	"0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/3",
+	"0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/4", "255.255.255.255/32",
 	"::/64", "fe80::/10", "ff00::/8", "fd57:6569:72::1/128",
 }
 

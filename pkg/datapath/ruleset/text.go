@@ -114,7 +114,10 @@ func (r Rules) masquerade(b *strings.Builder) {
 	b.WriteString("chain outside { type nat hook postrouting priority 101\noif lo accept\nmeta mark & 0x6000 != 0 accept\n")
 	for _, f := range families {
 		fmt.Fprintf(b, `%[1]s daddr @inside_%[1]s accept
-%[1]s saddr @pools_%[1]s meta l4proto { tcp, udp } masquerade to :1024-60999 %[2]s
+%[1]s saddr @pools_%[1]s tcp sport 1024-65535 masquerade to :1024-60999 %[2]s
+%[1]s saddr @pools_%[1]s udp dport 53 udp sport 1024-65535 masquerade to :1024-60999 %[2]s
+%[1]s saddr @pools_%[1]s udp sport 1024-65535 masquerade to :1024-60999 %[3]s
+%[1]s saddr @pools_%[1]s meta l4proto { tcp, udp } th sport 550-599 masquerade to :600-1023 %[3]s
 %[1]s saddr @pools_%[1]s masquerade %[3]s
 `, f.match, random, plain)
 	}
