@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -83,24 +82,21 @@ func (n Node) packetFilter(ctx context.Context, r *Result) error {
 	if s.Unseen != "" {
 		r.warn(s.Unseen, "run weir-agent preflight as root")
 	}
-	var chains, commands []string
-	for _, rule := range s.Missing {
-		chains, commands = append(chains, rule.Chain.String()), append(commands, rule.Command())
-	}
-	accept := "start the agent with --accept-forward"
-	writable := !slices.ContainsFunc(s.Missing, func(m filter.Rule) bool { return !m.Chain.Writable() })
-	if !writable {
-		accept = "accept the pods' packets in the host's firewall"
-	}
-	switch text := "forwarded packets are dropped by " + strings.Join(slices.Compact(chains), " and "); {
-	case len(chains) == 0:
-		r.Seen = "no forward chain drops the packets of pods"
-	case n.AcceptForward && writable:
-		r.Seen = text + "; the agent adds rules for its pods"
-	case len(n.Pools) == 0:
-		r.warn(text, accept+", unless a rule accepts the pod network")
-	default:
-		r.fail(text, accept+", or run: "+strings.Join(commands, "; "))
+	r.Seen = "no forward chain drops the packets of pods"
+	for _, rules := range filter.ByChain(s.Missing) {
+		chain := rules[0].Chain
+		text := "forwarded packets are dropped by " + chain.String()
+		obstacle := text + ", and " + chain.Obstacle()
+		switch {
+		case !n.AcceptForward:
+			r.Seen = text + "; accept-forward is off, so its rules decide what pods may reach"
+		case chain.Writable():
+			r.Seen = text + "; the agent adds rules for its pods"
+		case len(n.Pools) == 0:
+			r.warn(obstacle, "accept the pods' packets in the host's firewall, unless a rule accepts the pod network")
+		default:
+			r.fail(obstacle, filter.Remedy(rules))
+		}
 	}
 	return err
 }

@@ -1,7 +1,6 @@
 package upkeep
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -13,28 +12,24 @@ import (
 	"github.com/weirnet/weir/pkg/health"
 )
 
-// Forward warns of chains in the node's packet filter that drop forwarded packets of
-// pods. With accept it inserts rules there that accept these packets; without it, it
-// removes such rules of an earlier start.
+// Forward keeps rules that accept the packets of pods before each default of the node's packet
+// filter that drops them, and warns where it cannot. Without accept, the filter is left to its
+// administrator: the step only removes the rules of an earlier start.
 func Forward(pools []Pool, accept bool) Step { return ForwardWith(pools, accept, Transit{}) }
 
 // Transit is what a node forwards beside the packets of its own pods.
 type Transit struct {
-	EgressDevice string // empty: the egress gateway is off
-	// RemotePods returns the prefixes of other nodes, to which it forwards the clients of node ports; nil: it forwards none.
-	RemotePods func() []netip.Prefix
-	// OtherPods is the same for any node; nil: there are no other nodes.
+	EgressDevice string         // empty: the egress gateway is off
+	Clients      filter.Clients // the outside clients that it forwards to the backends of Services
+	// OtherPods returns the prefixes of other nodes; nil: there are none.
 	OtherPods func() []netip.Prefix
 }
 
 func (t Transit) otherPods() []netip.Prefix {
-	switch {
-	case t.RemotePods != nil:
-		return t.RemotePods()
-	case t.OtherPods != nil:
-		return t.OtherPods()
+	if t.OtherPods == nil {
+		return nil
 	}
-	return nil
+	return t.OtherPods()
 }
 
 // ForwardWith is like Forward, and also covers the transit.
@@ -42,9 +37,7 @@ func ForwardWith(pools []Pool, accept bool, transit Transit) Step {
 	const code = "packet-filter"
 	look := func(ctx context.Context) (filter.State, error) {
 		s, err := filter.Look(ctx, prefixes(pools), link.HostPrefix)
-		if transit.RemotePods != nil {
-			s = s.WithNodePorts()
-		}
+		s = s.With(transit.Clients)
 		if transit.EgressDevice != "" {
 			s = s.Through(transit.EgressDevice)
 		}
@@ -57,6 +50,9 @@ func ForwardWith(pools []Pool, accept bool, transit Transit) Step {
 		Ensure: func(ctx context.Context) (r Result, err error) {
 			judged = transit.otherPods()
 			s, err := look(ctx)
+			if !accept {
+				return r, filter.Withdraw(ctx, s)
+			}
 			if err != nil {
 				// A packet filter that cannot be read must not stop the agent.
 				r.Warnings = append(r.Warnings, health.Warning{Code: code, Text: "cannot find out whether the node's packet filter drops forwarded packets: " + err.Error(), Next: "nft list chains; iptables -S FORWARD"})
@@ -65,31 +61,21 @@ func ForwardWith(pools []Pool, accept bool, transit Transit) Step {
 			if s.Unseen != "" {
 				r.Warnings = append(r.Warnings, health.Warning{Code: code, Text: "cannot find out whether the node's packet filter drops forwarded packets: " + s.Unseen, Next: "on the host: iptables-legacy -S FORWARD"})
 			}
-			if accept {
-				made, err := filter.Keep(ctx, s)
-				for _, m := range made {
-					whose := cmp.Or(m.Device, m.Prefix.String())
-					if m.NodePorts {
-						whose = "node ports"
-					}
-					r.Note(FilterRules, "%s had no rule that accepts forwarded packets of %s", m.Chain, whose)
-				}
 
-				var failure string
-				if err != nil {
-					failure = "the rules of --accept-forward could not be set: " + err.Error()
-				}
-				lacking := slices.DeleteFunc(s.Lacking(), func(l filter.Rule) bool { return slices.Contains(made, l) })
-				r.Warnings = append(r.Warnings, transit.dropping(code, s, lacking, failure)...)
-				if err != nil && len(lacking) == 0 { // a rule could not be moved or removed
-					r.Warnings = append(r.Warnings, health.Warning{Code: code, Text: failure, Next: "remove the cause; the agent tries again by itself"})
-				}
-				return r, nil
+			made, err := filter.Keep(ctx, s)
+			for _, m := range made {
+				r.Note(FilterRules, "%s had no rule that accepts forwarded packets %s", m.Chain, m.Subject())
 			}
-			if err := filter.Withdraw(ctx, s); err != nil {
-				return r, err
+
+			var failure string
+			if err != nil {
+				failure = "the rules of --accept-forward could not be set: " + err.Error()
 			}
-			r.Warnings = append(r.Warnings, transit.dropping(code, s, s.Missing, "")...)
+			lacking := slices.DeleteFunc(s.Lacking(), func(l filter.Rule) bool { return slices.Contains(made, l) })
+			r.Warnings = append(r.Warnings, transit.dropping(code, s, lacking, failure)...)
+			if err != nil && len(lacking) == 0 { // a rule could not be moved or removed
+				r.Warnings = append(r.Warnings, health.Warning{Code: code, Text: failure, Next: "remove the cause; the agent tries again by itself"})
+			}
 			return r, nil
 		},
 		Undo: func(ctx context.Context) error {
@@ -102,36 +88,24 @@ func ForwardWith(pools []Pool, accept bool, transit Transit) Step {
 		List: func(ctx context.Context) (out []string, err error) {
 			s, err := look(ctx)
 			for _, r := range s.Ours {
-				out = append(out, "rule of "+r.Chain.String()+", made by: "+r.Command())
+				out = append(out, "rule of "+r.Chain.String()+" that accepts packets "+r.Subject())
 			}
 			return out, err
 		}}
 }
 
-// dropping is a warning for each chain, with the commands that help.
-func (t Transit) dropping(code string, s filter.State, missing []filter.Rule, more string) []health.Warning {
-	var out []health.Warning
-	commands := map[filter.Chain][]string{}
-	var order []filter.Chain
-	for _, r := range missing {
-		if commands[r.Chain] == nil {
-			order = append(order, r.Chain)
+// dropping is a warning for each chain that lacks rules.
+func (t Transit) dropping(code string, s filter.State, lacking []filter.Rule, failure string) (out []health.Warning) {
+	for _, rules := range filter.ByChain(lacking) {
+		c := rules[0].Chain
+		cause := failure
+		if !c.Writable() {
+			cause = "Weir cannot add rules there, because " + c.Obstacle()
 		}
-		commands[r.Chain] = append(commands[r.Chain], r.Command())
-	}
-	for _, c := range order {
-		effect, breaks := t.effect(s, c, missing)
-		text := fmt.Sprintf("%s drops forwarded packets (by its %s), so %s", c, c.Drops, effect)
-		if more != "" {
-			text += "; " + more
-		}
-		next := strings.Join(commands[c], "; ")
-		if c.Writable() {
-			next += " (or start the agent with --accept-forward, which keeps these rules)"
-		} else {
-			next += " (on the host, whose firewall must also keep them across boots; --accept-forward cannot set these rules, because the agent has no " + c.Tool + ")"
-		}
-		out = append(out, health.Warning{Code: code, Subject: c.String(), Breaks: breaks, Text: text, Next: next})
+
+		effect, breaks := t.effect(s, c, rules)
+		text := fmt.Sprintf("%s drops forwarded packets (by its %s), so %s; %s", c, c.Drops, effect, cause)
+		out = append(out, health.Warning{Code: code, Subject: c.String(), Breaks: breaks, Text: text, Next: filter.Remedy(rules)})
 	}
 	return out
 }
@@ -142,16 +116,15 @@ func (t Transit) effect(s filter.State, c filter.Chain, missing []filter.Rule) (
 	breaks := health.BreaksNothing
 	for _, r := range missing {
 		switch {
-		case r.Chain != c:
 		case r.Prefix.IsValid() && s.PassesCallsFrom(c, append(t.otherPods(), r.Prefix)):
 			effects = append(effects, "hosts outside the cluster cannot open connections to the addresses of pods")
 		case r.Prefix.IsValid():
 			return "pods and hosts outside the node cannot reach each other", health.BreaksPods
 		case r.Device != "":
 			effects = append(effects, "the node cannot be an egress gateway for the pods of other nodes")
-		case slices.ContainsFunc(missing, func(m filter.Rule) bool { return m.Chain == c && m.Prefix.IsValid() }):
+		case slices.ContainsFunc(missing, func(m filter.Rule) bool { return m.Prefix.IsValid() }):
 			return "clients of node ports and load balancers cannot reach their backends", health.BreaksPods
-		case slices.ContainsFunc(t.RemotePods(), func(p netip.Prefix) bool { return s.Drops(c, p) }):
+		case slices.ContainsFunc(t.otherPods(), func(p netip.Prefix) bool { return s.Drops(c, p) }):
 			effects = append(effects, "clients of node ports and load balancers cannot reach backends on other nodes")
 			breaks = health.BreaksPods
 		default:

@@ -1,27 +1,48 @@
 package upkeep
 
 import (
+	"fmt"
 	"net/netip"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/pkg/datapath/filter"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/testutils"
 )
 
+// ownTable makes a table that no other program can change, as firewalld does.
+func ownTable(t *testing.T, name, chains string) {
+	owner := exec.CommandContext(t.Context(), "nft", "--interactive")
+	input, err := owner.StdinPipe()
+	require.NoError(t, err)
+	require.NoError(t, owner.Start())
+	t.Cleanup(func() { _ = owner.Wait() }) // the context has killed it
+
+	_, err = fmt.Fprintf(input, "table %s { flags owner; %s; }\n", name, strings.Join(strings.Fields(chains), " "))
+	require.NoError(t, err)
+	for range 500 {
+		if exec.CommandContext(t.Context(), "nft", "list table "+name).Run() == nil {
+			return
+		}
+		time.Sleep(20 * time.Millisecond)
+	}
+	t.Fatal("nft has not made the table")
+}
+
 func TestAFirewallThatDropsForwardedClientsGetsAWarning(t *testing.T) {
 	testutils.Kernel(t, testutils.Tool("nft"))
-	const firewall = `table ip fw { chain c { type filter hook forward priority 0; policy drop
-		iifname "lxc*" accept; oifname "lxc*" accept; ip saddr 10.0.2.0/24 accept; ip daddr 10.0.2.0/24 accept; }; }`
-	require.NoError(t, exec.CommandContext(t.Context(), "nft", firewall).Run())
+	ownTable(t, "ip fw", `chain c { type filter hook forward priority 0; policy drop;
+		iifname "lxc*" accept; oifname "lxc*" accept; ip saddr 10.0.2.0/24 accept; ip daddr 10.0.2.0/24 accept; }`)
 
 	pools := []Pool{{Prefix: netip.MustParsePrefix("10.0.1.0/24")}}
 	remote := []netip.Prefix{netip.MustParsePrefix("10.0.2.0/24")}
-	step := ForwardWith(pools, false, Transit{RemotePods: func() []netip.Prefix { return remote }})
+	step := ForwardWith(pools, true, Transit{Clients: filter.TranslatedByWeir, OtherPods: func() []netip.Prefix { return remote }})
 	requireWarning := func(text string, breaks health.Breaks) {
 		r, err := step.Ensure(t.Context())
 		require.NoError(t, err)
@@ -40,20 +61,19 @@ func TestAFirewallThatDropsForwardedClientsGetsAWarning(t *testing.T) {
 
 func TestAZoneThatTrustsAllPodsBreaksNone(t *testing.T) {
 	testutils.Kernel(t, testutils.Tool("nft"))
-	const firewall = `table inet firewalld {
-		chain filter_FWD_trusted { accept; }
-		chain filter_FORWARD_POLICIES { ip saddr 10.0.0.0/16 goto filter_FWD_trusted; }
-		chain filter_FORWARD { type filter hook forward priority 10
-			ct state { established, related } accept; jump filter_FORWARD_POLICIES; reject with icmpx admin-prohibited; }; }`
-	require.NoError(t, exec.CommandContext(t.Context(), "nft", firewall).Run())
+	ownTable(t, "inet firewalld", `chain filter_FWD_trusted { accept; };
+		chain filter_FORWARD_POLICIES { ip saddr 10.0.0.0/16 goto filter_FWD_trusted; };
+		chain filter_FORWARD { type filter hook forward priority 10;
+			ct state { established, related } accept; jump filter_FORWARD_POLICIES; reject with icmpx admin-prohibited; }`)
 
 	pools := []Pool{{Prefix: netip.MustParsePrefix("10.0.1.0/24")}}
 	for otherNode, breaks := range map[string]health.Breaks{"10.0.2.0/24": health.BreaksNothing, "10.1.2.0/24": health.BreaksPods} {
 		transit := Transit{OtherPods: func() []netip.Prefix { return []netip.Prefix{netip.MustParsePrefix(otherNode)} }}
-		r, err := ForwardWith(pools, false, transit).Ensure(t.Context())
+		r, err := ForwardWith(pools, true, transit).Ensure(t.Context())
 		require.NoError(t, err)
 		require.Len(t, r.Warnings, 1)
 		require.Equal(t, breaks, r.Warnings[0].Breaks, r.Warnings[0].Text)
+		require.Contains(t, r.Warnings[0].Next, "NftablesTableOwner=no")
 	}
 }
 

@@ -55,7 +55,8 @@ func TestARuleOfTheFirewallHoldsForTCPBetweenNodes(t *testing.T) {
 				box.Sh(t, n.Node(), "nft delete table inet admin")
 			}
 
-			// The kernel announces no change of these tables.
+			// The kernel announces no change of these tables. The rules below are appended behind those of Weir.
+			p.checkDefaultsOfFirewalls(t)
 			p.awaitBypass(t, p.n2)
 			for i, tool := range []string{"iptables-legacy", "ip6tables-legacy"} {
 				box.Sh(t, p.n2.Node(), "%s -A FORWARD -s %s -p tcp --dport 80 -j DROP", tool, p.a.Addresses[i])
@@ -65,6 +66,19 @@ func TestARuleOfTheFirewallHoldsForTCPBetweenNodes(t *testing.T) {
 			p.exchange(t)
 		})
 	}
+}
+
+// checkDefaultsOfFirewalls lets both nodes drop by default, as Docker does.
+func (p *firewallPair) checkDefaultsOfFirewalls(t *testing.T) {
+	for n, backEnd := range map[*box.Box]string{p.n1: "nft", p.n2: "legacy"} {
+		box.Sh(t, n.Node(), "iptables-%s -P FORWARD DROP; ip6tables-%[1]s -P FORWARD DROP", backEnd)
+	}
+
+	for i, from := range p.a.Addresses {
+		p.n1.Eventually("UDP reaches the other node's pod", func() bool { return p.n1.Try(p.a.Netns, from, p.b.Addresses[i], udp53) == nil })
+		p.n1.Eventually("TCP reaches the outside", func() bool { return p.n1.Try(p.a.Netns, from, p.Record.Hosts[0].Addresses[i], tcp80) == nil })
+	}
+	p.exchange(t)
 }
 
 // awaitObstacle waits until the status says why the bypass is off.

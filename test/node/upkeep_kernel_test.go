@@ -213,7 +213,7 @@ func TestN31TheConflistComesBack(t *testing.T) {
 	}
 }
 
-func TestN63AFilterThatDropsWhatTheNodeForwardsIsToldAndOpenedOnDemand(t *testing.T) {
+func TestN63AFilterThatDropsWhatTheNodeForwardsIsOpenedForPodsUnlessToldNotTo(t *testing.T) {
 	env := testutils.Kernel(t, testutils.Tool("iptables-legacy"), testutils.Tool("nft"))
 	b := box.Start(t, box.Options{BPFRoot: env.BPFRoot, Hosts: []lab.Host{outside()}, AgentFlags: []string{quick}, Files: map[string]string{"pods.yaml": box.PodYAML("x", "web", "", "")}})
 	web := b.Add(lab.Pod{Namespace: "x", Name: "web", Ports: []lab.Port{http80}})
@@ -226,6 +226,14 @@ func TestN63AFilterThatDropsWhatTheNodeForwardsIsToldAndOpenedOnDemand(t *testin
 		}
 		return n
 	}
+	plain := b.Record.AgentArgs
+	restartWith := func(flags ...string) {
+		if err := b.StopAgent(); err != nil {
+			t.Fatal(err)
+		}
+		b.Record.AgentArgs = append(append([]string{}, plain...), flags...)
+		restart(t, b)
+	}
 	const code = "packet-filter"
 	notWarned(t, b, code)
 	for name, c := range map[string]struct{ drop, flush, open, list string }{
@@ -235,56 +243,28 @@ func TestN63AFilterThatDropsWhatTheNodeForwardsIsToldAndOpenedOnDemand(t *testin
 			"iptables-nft -P FORWARD ACCEPT; ip6tables-nft -P FORWARD ACCEPT", "nft list ruleset"},
 	} {
 		inside(t, b.Node(), c.drop)
-		told := warned(t, b, code, "drops forwarded packets")
-		if told.Breaks != "pods" {
-			t.Errorf("%s: breaks %s", name, told.Breaks)
-		}
-		if n := reached(); n != 0 {
-			t.Fatalf("%s: the pod is reached by %d families though the filter drops", name, n)
-		}
-		for told, ok := warning(t, b, code); ok; told, ok = warning(t, b, code) { // one line per chain; what it says to run helps
-			commands, _, _ := strings.Cut(told.Next, " (or ")
-			inside(t, b.Node(), commands)
-			b.Eventually(name+": that chain is told of no more", func() bool {
-				now, still := warning(t, b, code)
-				return !still || now.Subject != told.Subject
-			})
-		}
+		b.Eventually(name+": the chains get rules", func() bool { return strings.Count(inside(t, b.Node(), c.list), "weir:accept-forward") == 4 })
 		if n := reached(); n != 2 {
-			t.Errorf("%s: after the commands of the status the pod is reached by %d families", name, n)
-		}
-		inside(t, b.Node(), c.flush)
-
-		plain := b.Record.AgentArgs
-		if err := b.StopAgent(); err != nil {
-			t.Fatal(err)
-		}
-		b.Record.AgentArgs = append(append([]string{}, plain...), "--accept-forward")
-		restart(t, b)
-		if n := reached(); n != 2 {
-			t.Errorf("%s: with --accept-forward the pod is reached by %d families", name, n)
+			t.Errorf("%s: the pod is reached by %d families", name, n)
 		}
 		notWarned(t, b, code)
 		inside(t, b.Node(), c.flush)
 		b.Eventually(name+": rules that were flushed come back", func() bool { return reached() == 2 })
 		warned(t, b, "put-back", "accepts forwarded packets")
-		if err := b.StopAgent(); err != nil {
-			t.Fatal(err)
-		}
-		b.Record.AgentArgs = plain
-		restart(t, b)
+
+		restartWith("--accept-forward=false")
 		if got := inside(t, b.Node(), c.list); strings.Contains(got, "weir:accept-forward") {
 			t.Errorf("%s: without the setting a rule of ours is left: %s", name, got)
 		}
-		inside(t, b.Node(), c.open)
+		if n := reached(); n != 0 {
+			t.Errorf("%s: without the setting the pod is reached by %d families", name, n)
+		}
 		notWarned(t, b, code)
+		inside(t, b.Node(), c.open)
+		restartWith()
 	}
 	inside(t, b.Node(), "iptables-nft -P FORWARD DROP")
-	if err := b.StopAgent(); err != nil {
-		t.Fatal(err)
-	}
-	b.Record.AgentArgs = append(b.Record.AgentArgs, "--accept-forward")
-	restart(t, b)
+	b.Eventually("the chain gets rules", func() bool { return strings.Contains(inside(t, b.Node(), "iptables-nft -S"), "weir:accept-forward") })
 	cleanNode(t, b)
 	if got := inside(t, b.Node(), "nft list ruleset"); strings.Contains(got, "weir:") || !strings.Contains(got, "policy drop") {
 		t.Errorf("after clean-up: %s", got)

@@ -36,7 +36,7 @@ func TestPreflightNamesEachProblemWithItsRemedy(t *testing.T) {
 		`FAIL +mounts .*not on a bpffs\s+next: ([^,]*)`,
 		`warn +MTU .*\s+next: .*--mtu=1400()`,
 		`FAIL +forwarding .*IPv6 is off\s+next: ([^,]*)`,
-		`FAIL +packet filter .*FORWARD\s+next: .*run: (.*)`,
+		`ok +packet filter .*FORWARD; the agent adds rules()`,
 		`warn +other CNI .*05-other.*\s+next: .*run: (.*)`,
 		`warn +other CNI .*cni0.*\s+next: .*: (.*)`,
 		`FAIL +prefixes .*uplink()`,

@@ -9,7 +9,7 @@ import (
 )
 
 func TestAcceptForwardLetsClientsReachRemoteBackends(t *testing.T) {
-	s := startSite(t, testutils.Kernel(t, tools...), "vxlan", "--accept-forward")
+	s := startSite(t, testutils.Kernel(t, tools...), "vxlan")
 	box.Sh(s, s.n1.ns, "nft 'table inet fw { chain c { type filter hook forward priority 0; policy drop; }; }'")
 	s.Boxes[0].Eventually("the firewall accepts the mark", func() bool {
 		return strings.Contains(box.Sh(s, s.n1.ns, "nft list table inet fw"), "meta mark")

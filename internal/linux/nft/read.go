@@ -4,6 +4,7 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"github.com/google/nftables/userdata"
+	"github.com/google/nftables/xt"
 	"golang.org/x/sys/unix"
 )
 
@@ -32,6 +33,22 @@ func (c Conn) Chains(t *nftables.Table) (chains []*nftables.Chain, err error) {
 		}
 	})
 	return chains, err
+}
+
+// Callers returns the number of rules and map elements that lead to a chain.
+func (c Conn) Callers(t *nftables.Table, chain string) (int, error) {
+	uses := 0 // the kernel also counts the chain's own rules
+	err := c.dump(unix.NFT_MSG_GETCHAIN, t.Family, nil, func(_ nftables.TableFamily, a attributes) {
+		if a.text(unix.NFTA_CHAIN_TABLE) == t.Name && a.text(unix.NFTA_CHAIN_NAME) == chain {
+			uses = int(a.number(unix.NFTA_CHAIN_USE))
+		}
+	})
+	if err != nil {
+		return 0, err
+	}
+
+	rules, err := c.Rules(t, chain)
+	return uses - len(rules), err
 }
 
 // Sets lists the names of a table's sets and maps, and which of them are anonymous or dynamic.
@@ -135,8 +152,10 @@ func decode(f nftables.TableFamily, a attributes) Expr {
 		}
 	case "match", "target":
 		e.Name = "xt " + parse(e.data).text(unix.NFTA_MATCH_NAME)
-		if e.Name == "xt mark" {
-			e.Decoded = &expr.Match{}
+		if e.Name == "xt mark" || e.Name == "xt conntrack" {
+			info := xt.Unknown(parse(e.data).bytes(unix.NFTA_MATCH_INFO))
+			e.Decoded = &expr.Match{Name: parse(e.data).text(unix.NFTA_MATCH_NAME), Info: &info}
+			return e
 		}
 	}
 

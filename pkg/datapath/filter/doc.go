@@ -1,5 +1,5 @@
-// Package filter checks whether the node's packet filter drops packets that the node
-// forwards for pods, and which rules would accept them.
+// Package filter keeps the default of the node's packet filter from dropping the packets
+// that the node forwards for pods.
 //
 // # What
 //
@@ -19,13 +19,14 @@
 //
 //   - Everything happens in the network namespace of the calling thread.
 //   - An accept in another table does not help against a chain that drops (nft(8)), so a
-//     rule must be in the same chain.
+//     rule must be in that chain, or in one to which it leads.
 //   - A chain counts as accepting packets of pods if it, or a chain to which all packets
 //     jump, has accept rules for source and destination with a prefix that contains the
 //     pool, or for the links of pods. Rules with further conditions do not count.
-//   - A rule goes right after kube-proxy's jumps, which enforce source ranges and refuse Services
-//     without backends, and else first. A kube-proxy that starts later puts its jumps first.
-//     The end of the chain would be too late: ufw and firewalld log and reject in chains before it.
+//   - A default is a policy, or a drop that all remaining packets reach. Weir's rules go right before it and
+//     its logging, so they follow the rules of kube-proxy and of the administrator, also those that come later.
+//   - If the default ends another chain that has rules, they go there, unless more than one rule leads to it.
+//     With firewalld they go to the end of each zone that is chosen by a link or by default.
 //   - Weir recognizes its rules by their comment, in the chains that it can change. It never changes
 //     other rules, nor the policy of a chain.
 //   - Every call has a timeout.

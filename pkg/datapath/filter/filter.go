@@ -18,6 +18,8 @@ import (
 // timeout bounds one look or change.
 const timeout = 5 * time.Second
 
+const firewalldTable = "firewalld"
+
 // comment marks our rules.
 const comment = "weir:accept-forward"
 
@@ -31,9 +33,13 @@ type Chain struct {
 	// rule".
 	Drops string
 
-	// kubeProxy is the last rule that leads to kube-proxy's checks before the chain's end; zero: there is none.
-	// Weir's rules belong right after it.
-	kubeProxy position
+	base   string // the chain on the hook, which is this one or leads to it
+	owned  bool   // only the program that has made its table can change it
+	shared bool   // other chains lead to it too
+
+	// Weir's rules belong between these rules of other programs.
+	after  position // zero: at the beginning
+	before int
 }
 
 // position is the place of a rule in its chain.
@@ -51,13 +57,24 @@ func (c Chain) String() string {
 
 func (c Chain) nft() bool { return c.Table != "" }
 
-// Writable reports whether this process can change the chain. For iptables-legacy, it needs that program.
-func (c Chain) Writable() bool {
-	if c.nft() {
-		return true
+// Writable reports whether this process can put its rules into the chain.
+func (c Chain) Writable() bool { return c.Obstacle() == "" }
+
+// Obstacle returns a clause that says why the chain is not Writable; empty: it is.
+func (c Chain) Obstacle() string {
+	switch {
+	case c.owned:
+		return "another program owns its table"
+	case c.shared:
+		return "it may also judge packets that are not forwarded"
+	case c.nft():
+		return ""
 	}
-	_, err := exec.LookPath(c.Tool)
-	return err == nil
+
+	if _, err := exec.LookPath(c.Tool); err != nil {
+		return "the agent has no " + c.Tool
+	}
+	return ""
 }
 
 // sees tells whether packets of the prefix's family go through the chain.
@@ -79,50 +96,71 @@ type Rule struct {
 	To     bool   // packets to the prefix, else from it
 	Device string // in place of the prefix
 
-	NodePorts bool // in place of both: the packets between outside clients and the backends of Services
+	Clients Clients // in place of both; a single kind
 
-	at        position // of a rule that is there
-	unreached bool     // it stands behind a rule that drops all packets
+	at position // of a rule that is there
 }
 
-// early reports whether a rule that is there takes packets away from kube-proxy's checks.
-func (r Rule) early() bool { return r.at.number < r.Chain.kubeProxy.number }
+// early reports whether a rule that is there takes packets away from the rules of other programs.
+func (r Rule) early() bool { return r.at.number < r.Chain.after.number }
 
-// Command is the command that inserts the rule, for people.
-func (r Rule) Command() string { return strings.Join(r.insert(""), " ") }
+// late reports whether a rule that is there stands behind its chain's default.
+func (r Rule) late() bool { return r.at.number > r.Chain.before }
 
-// insert is the command that puts the rule at its place in its chain. Only iptables gets the comment.
-func (r Rule) insert(comment string) []string {
-	place := []string{"-I", r.Chain.Name}
-	followsKubeProxy := r.Chain.kubeProxy.number > 0
-	if followsKubeProxy {
-		place = append(place, strconv.Itoa(r.Chain.kubeProxy.number+1))
-	}
-
-	if !r.Chain.nft() {
-		return slices.Concat([]string{r.Chain.Tool, "-w", "2"}, place, r.match(comment))
-	}
-	if tool := r.Chain.iptablesNft(); tool != "" && (followsKubeProxy || r.NodePorts) { // see acceptMark
-		return slices.Concat([]string{tool}, place, r.match(comment))
-	}
-	field, deviceField := "saddr", "iifname"
+// Subject names the packets that the rule accepts.
+func (r Rule) Subject() string {
+	side := "from "
 	if r.To {
-		field, deviceField = "daddr", "oifname"
+		side = "to "
 	}
-	command := []string{r.Chain.Tool, "insert", "rule", r.Chain.Family, r.Chain.Table, r.Chain.Name}
-	if r.NodePorts {
-		return append(command, fmt.Sprintf("meta mark and %#x == %#x accept", markMask, translatedMark))
+
+	switch {
+	case r.Clients != 0:
+		return "of node ports"
+	case r.Device != "":
+		return side + r.Device
 	}
-	if r.Device != "" {
-		return append(command, deviceField, r.Device, "accept")
+	return side + r.Prefix.String()
+}
+
+// ByChain groups rules by their chains, in the order of the first ones.
+func ByChain(rules []Rule) (groups [][]Rule) {
+	for _, r := range rules {
+		if i := slices.IndexFunc(groups, func(g []Rule) bool { return g[0].Chain == r.Chain }); i >= 0 {
+			groups[i] = append(groups[i], r)
+		} else {
+			groups = append(groups, []Rule{r})
+		}
 	}
-	return append(command, familyOf(r.Prefix), field, r.Prefix.String(), "accept")
+	return groups
+}
+
+// Remedy tells people how to do without rules that one chain lacks, and that Weir cannot write.
+func Remedy(lacking []Rule) string {
+	var commands, subjects []string
+	for _, r := range lacking {
+		commands = append(commands, strings.Join(r.insert(""), " "))
+		subjects = append(subjects, r.Subject())
+	}
+
+	switch c := lacking[0].Chain; {
+	case c.owned && c.Table == firewalldTable:
+		return "set NftablesTableOwner=no in /etc/firewalld/firewalld.conf and restart firewalld, or add the pod network to the zone trusted"
+	case c.nft() || c.shared:
+		return "let the firewall accept forwarded packets " + strings.Join(slices.Compact(subjects), ", ")
+	}
+	return strings.Join(commands, "; ") + " (on the host, whose firewall must also keep them across boots)"
+}
+
+// insert is the command of iptables that puts the rule at its place in its chain.
+func (r Rule) insert(comment string) []string {
+	return append([]string{r.Chain.Tool, "-w", "2", "-I", r.Chain.Name, strconv.Itoa(r.Chain.after.number + 1)}, r.match(comment)...)
 }
 
 // add puts the rule at its place in its chain, as one of ours.
 func (r Rule) add(ctx context.Context) error {
-	if r.Chain.nft() && r.NodePorts {
-		return r.Chain.acceptMark(ctx)
+	if r.Chain.nft() && r.Clients != 0 {
+		return r.Chain.acceptClients(ctx, r.Clients.match())
 	}
 	if r.Chain.nft() {
 		return nft.Commit(ctx, r.insertNft)
@@ -148,8 +186,8 @@ func (r Rule) match(comment string) []string {
 	if r.Device != "" {
 		out = []string{deviceSide, r.Device}
 	}
-	if r.NodePorts {
-		out = []string{"-m", "mark", "--mark", markText}
+	if r.Clients != 0 {
+		out = slices.Clone(r.Clients.match().words)
 	}
 	if comment != "" {
 		out = append(out, "-m", "comment", "--comment", comment)
@@ -159,7 +197,7 @@ func (r Rule) match(comment string) []string {
 
 // same tells whether two rules say the same in the same chain.
 func (r Rule) same(o Rule) bool {
-	return r.Prefix == o.Prefix && r.Device == o.Device && r.NodePorts == o.NodePorts && r.To == o.To && r.Chain.Tool == o.Chain.Tool && r.Chain.Family == o.Chain.Family && r.Chain.Table == o.Chain.Table && r.Chain.Name == o.Chain.Name
+	return r.Prefix == o.Prefix && r.Device == o.Device && r.Clients == o.Clients && r.To == o.To && r.Chain.Tool == o.Chain.Tool && r.Chain.Family == o.Chain.Family && r.Chain.Table == o.Chain.Table && r.Chain.Name == o.Chain.Name
 }
 
 // State is what Look found.
@@ -190,7 +228,7 @@ func (s State) Through(device string) State {
 
 // Lacking returns the missing rules that Weir has not inserted either.
 func (s State) Lacking() []Rule {
-	return without(s.Missing, slices.DeleteFunc(slices.Clone(s.Ours), func(r Rule) bool { return r.unreached }))
+	return without(s.Missing, slices.DeleteFunc(slices.Clone(s.Ours), Rule.late))
 }
 
 func without(rules, others []Rule) []Rule {
@@ -209,27 +247,29 @@ func Legacy() bool {
 	return false
 }
 
-// Keep inserts the missing rules, moves those that stand before kube-proxy's checks, and removes rules of
-// Weir that are no longer needed. It returns the inserted rules, without the moved ones. It leaves
-// out the chains that are not Writable.
+// Keep inserts the missing rules, moves those that are not at their place, and removes rules of
+// Weir that are no longer needed. It returns the inserted rules, without those that it has moved back in their chain.
+// It leaves out the chains that are not Writable.
 func Keep(ctx context.Context, s State) ([]Rule, error) {
-	placed := slices.DeleteFunc(slices.Clone(s.Ours), func(r Rule) bool { return r.early() || r.unreached })
+	wanted := slices.DeleteFunc(slices.Clone(s.Missing), func(r Rule) bool { return !r.Chain.Writable() })
+	placed := slices.DeleteFunc(slices.Clone(s.Ours), func(r Rule) bool { return r.early() || r.late() })
 
 	// Insertions come first: a rule that moves leaves no gap, and a removal would change the numbers.
-	var failed []Rule
+	failed := without(s.Missing, wanted)
 	var errs []error
-	for _, r := range without(s.Missing, placed) {
-		if !r.Chain.Writable() {
-			failed = append(failed, r)
-		} else if err := r.add(ctx); err != nil {
+	for _, r := range without(wanted, placed) {
+		if err := r.add(ctx); err != nil {
 			failed = append(failed, r)
 			errs = append(errs, err)
 		}
 	}
 
-	for _, r := range without(s.Ours, failed) {
-		if r.early() || !slices.ContainsFunc(s.Missing, r.same) {
-			errs = append(errs, r.remove(ctx))
+	// A late rule stays while it is wanted, because iptables would remove the first of two equal rules.
+	if len(errs) == 0 {
+		for _, r := range s.Ours {
+			if r.early() || !slices.ContainsFunc(wanted, r.same) {
+				errs = append(errs, r.remove(ctx))
+			}
 		}
 	}
 	return without(s.Lacking(), failed), errors.Join(errs...)

@@ -3,7 +3,6 @@ package filter
 import (
 	"net/netip"
 	"os/exec"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -36,9 +35,16 @@ func look(t *testing.T) State {
 	return s
 }
 
+func keep(t *testing.T, s State) []Rule {
+	t.Helper()
+	made, err := Keep(t.Context(), s)
+	require.NoError(t, err)
+	return made
+}
+
 func TestN63EveryWayToDropForwardedPacketsIsSeen(t *testing.T) {
 	for name, c := range map[string]struct {
-		setUp, accept string // accept: how a person lets pods through
+		setUp, accept string // accept: how a person lets pods through; empty: Weir does
 		missing       int
 	}{
 		"nothing":                            {"true", "true", 0},
@@ -63,13 +69,12 @@ func TestN63EveryWayToDropForwardedPacketsIsSeen(t *testing.T) {
 			if len(s.Missing) != c.missing || len(s.Ours) != 0 || s.Unseen != "" {
 				t.Fatalf("%+v; want %d missing", s, c.missing)
 			}
-			if c.accept == "" { // the commands that people are told
-				for _, r := range s.Missing {
-					sh(t, strings.ReplaceAll(r.Command(), `"`, `\"`))
-				}
-			} else {
-				sh(t, c.accept)
+			if c.accept == "" {
+				require.Len(t, keep(t, s), c.missing)
+				require.Empty(t, look(t).Lacking())
+				return
 			}
+			sh(t, c.accept)
 			if s = look(t); len(s.Missing) != 0 || len(s.Ours) != 0 {
 				t.Errorf("after the commands: %+v\n%s", s, sh(t, "nft list ruleset; iptables-legacy -S"))
 			}
@@ -126,7 +131,7 @@ func TestN63OurRulesAreMadeMovedAndWithdrawn(t *testing.T) {
 	}
 }
 
-func TestRulesForADeviceAreToldKeptAndWithdrawn(t *testing.T) {
+func TestRulesForADeviceAreKeptAndWithdrawn(t *testing.T) {
 	for name, setUp := range map[string]string{
 		"iptables":        "iptables-nft -P FORWARD DROP; iptables-nft -A FORWARD -i docker0 -j ACCEPT",
 		"iptables-legacy": "iptables-legacy -P FORWARD DROP; iptables-legacy -A FORWARD -i tunnel -p udp -j ACCEPT",
@@ -135,9 +140,7 @@ func TestRulesForADeviceAreToldKeptAndWithdrawn(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			testutils.Kernel(t, testutils.Tool("nft"), testutils.Tool("iptables-nft"), testutils.Tool("iptables-legacy"))
 			sh(t, setUp)
-			for _, r := range look(t).Missing {
-				sh(t, r.Command())
-			}
+			keep(t, look(t))
 
 			made, err := Keep(t.Context(), look(t).Through("tunnel"))
 			require.NoError(t, err)
@@ -147,40 +150,35 @@ func TestRulesForADeviceAreToldKeptAndWithdrawn(t *testing.T) {
 
 			_, err = Keep(t.Context(), look(t)) // the device is no longer wanted
 			require.NoError(t, err)
-			require.Empty(t, look(t).Ours)
-
-			for _, r := range made {
-				sh(t, r.Command())
-			}
-			require.Empty(t, look(t).Through("tunnel").Missing)
+			require.Len(t, look(t).Ours, len(look(t).Missing))
 		})
 	}
 }
 
-func TestTheRuleForNodePortsIsToldKeptAndWithdrawn(t *testing.T) {
-	for name, setUp := range map[string]string{
-		"iptables":        "iptables-nft -P FORWARD DROP; iptables-nft -A FORWARD -m mark --mark 0x4000/0x4000 -j ACCEPT",
-		"iptables-legacy": "iptables-legacy -P FORWARD DROP; iptables-legacy -A FORWARD -m mark ! --mark " + markText + " -j ACCEPT",
-		"nft":             "nft 'table inet fw { chain c { type filter hook forward priority 0; meta mark 7 accept; reject; }; }'",
+func TestRulesForOutsideClientsAreKeptAndWithdrawn(t *testing.T) {
+	const all = TranslatedByWeir | TranslatedByKubeProxy
+	for name, c := range map[string]struct {
+		setUp string
+		made  int
+	}{
+		"iptables":            {"iptables-nft -P FORWARD DROP; iptables-nft -A FORWARD -m mark --mark 0x4000/0x4000 -j ACCEPT", 2},
+		"iptables-legacy":     {"iptables-legacy -P FORWARD DROP; iptables-legacy -A FORWARD -m mark ! --mark 0xb000000/0xf000000 -j ACCEPT", 3},
+		"nft":                 {"nft 'table inet fw { chain c { type filter hook forward priority 0; meta mark 7 accept; reject; }; }'", 3},
+		"kube-proxy's own":    {"iptables-nft -P FORWARD DROP; iptables-nft -N KUBE-FORWARD; iptables-nft -A FORWARD -j KUBE-FORWARD", 1},
+		"as firewalld has it": {"nft 'table inet fw { chain c { type filter hook forward priority 0; ct status dnat accept; reject; }; }'", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testutils.Kernel(t, testutils.Tool("nft"), testutils.Tool("iptables-nft"), testutils.Tool("iptables-legacy"))
-			sh(t, setUp)
-			for _, r := range look(t).Missing {
-				sh(t, r.Command())
-			}
+			sh(t, c.setUp)
+			keep(t, look(t))
 
-			made, err := Keep(t.Context(), look(t).WithNodePorts())
-			require.NoError(t, err)
-			require.Len(t, made, 1)
-			require.Empty(t, look(t).WithNodePorts().Lacking())
+			require.Len(t, keep(t, look(t).With(all)), c.made)
 			require.Regexp(t, `mark .*0x0?b000000.*weir:accept-forward`, sh(t, "iptables-nft -S; iptables-legacy -S; nft list table inet fw || true"))
+			sh(t, "iptables-nft-save | iptables-nft-restore")
+			require.Empty(t, look(t).With(all).Lacking())
 
 			require.NoError(t, Withdraw(t.Context(), look(t)))
-			require.Empty(t, look(t).Ours)
-
-			sh(t, made[0].Command())
-			require.Empty(t, look(t).WithNodePorts().Missing)
+			require.NotContains(t, sh(t, "nft list ruleset; iptables-legacy -S"), "weir")
 		})
 	}
 }

@@ -76,7 +76,7 @@ func TestLegacyTablesAreReadWithoutTheirProgram(t *testing.T) {
 	s := look(t)
 	require.Empty(t, s.Unseen)
 	require.Len(t, s.Missing, 2, "the rules of an agent that had the program count as the user's")
-	require.Equal(t, "ip6tables-legacy -w 2 -I FORWARD -s fd00:244::/64 -j ACCEPT", s.Missing[0].Command())
+	require.Contains(t, Remedy(s.Missing), "ip6tables-legacy -w 2 -I FORWARD 1 -s fd00:244::/64 -j ACCEPT")
 	require.NoError(t, Withdraw(t.Context(), s))
 }
 
@@ -98,10 +98,15 @@ func jumps(chains ...string) (lines []string) {
 	return lines
 }
 
-// targets returns the target of each rule of FORWARD.
-func targets(t *testing.T, tool string) (out []string) {
+// targets returns the target of each rule of FORWARD, and then of other chains.
+func targets(t *testing.T, tool string, others ...string) (out []string) {
 	t.Helper()
-	for line := range strings.Lines(sh(t, tool+" -S FORWARD")) {
+	listing := sh(t, tool+" -S FORWARD")
+	for _, chain := range others {
+		listing += sh(t, tool+" -S "+chain)
+	}
+
+	for line := range strings.Lines(listing) {
 		if _, target, ok := strings.Cut(line, " -j "); ok {
 			out = append(out, strings.Fields(target)[0])
 		}
@@ -109,48 +114,56 @@ func targets(t *testing.T, tool string) (out []string) {
 	return out
 }
 
-func TestOurRulesComeRightAfterTheChecksOfKubeProxy(t *testing.T) {
+func TestOurRulesComeRightBeforeTheDefault(t *testing.T) {
 	drop := []string{"-P FORWARD DROP"}
-	docker := jumps("DOCKER-USER")
-	ufw := append(jumps("ufw-after-logging-forward", "ufw-reject-forward"), "-A ufw-reject-forward -j REJECT")
+	docker := append(jumps("DOCKER-USER", "DOCKER-FORWARD"), "-A DOCKER-USER -j RETURN", "-A DOCKER-FORWARD -i docker0 -j ACCEPT")
 	kubeProxy := append(jumps("KUBE-FORWARD"), "-N KUBE-SERVICES", "-A FORWARD -m conntrack --ctstate NEW -j KUBE-SERVICES")
+	ufw := append(jumps("ufw-before-logging", "ufw-before", "ufw-after", "ufw-after-logging", "ufw-reject", "ufw-track"),
+		"-N ufw-user", "-A ufw-before -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT", "-A ufw-before -j ufw-user",
+		`-A ufw-after-logging -m limit --limit 3/min --limit-burst 10 -j LOG --log-prefix "[UFW BLOCK] "`)
+	ufwRejects := append(slices.Clone(ufw), "-A ufw-reject -j REJECT")
 	const mine = " -m comment --comment " + comment + " -j ACCEPT"
 	former := []string{"-A FORWARD -s 10.244.0.0/24" + mine, "-A FORWARD -d 10.244.0.0/24" + mine}
+	const ownChain = "-A FORWARD -j U"
+	const ban = "-s 10.244.0.0/25 -j DROP"
 
-	const checks = "KUBE-FORWARD KUBE-SERVICES "
-	const ours = "ACCEPT ACCEPT ACCEPT ACCEPT ACCEPT" // for the pool, the device and node ports
+	const checks = " KUBE-FORWARD KUBE-SERVICES "
+	const ours = " ACCEPT ACCEPT ACCEPT ACCEPT ACCEPT " // for the pool, the device and node ports
+	const ufwRules, ufwDefault = " ufw-before-logging ufw-before ufw-after ", " ufw-after-logging ufw-reject ufw-track "
 	cases := map[string]struct {
 		rules []string
-		want  string
+		want  string // in FORWARD, and then in U
 	}{
-		"without kube-proxy":     {slices.Concat(drop, docker), ours + " DOCKER-USER"},
-		"Docker started first":   {slices.Concat(drop, kubeProxy, docker), checks + ours + " DOCKER-USER"},
-		"Docker started last":    {slices.Concat(drop, docker, kubeProxy), "DOCKER-USER " + checks + ours},
-		"ufw logs and rejects":   {slices.Concat(drop, kubeProxy, ufw), checks + ours + " ufw-after-logging-forward ufw-reject-forward"},
-		"a final rule":           {slices.Concat(kubeProxy, []string{"-A FORWARD -j REJECT"}), checks + ours + " REJECT"},
-		"checks behind the end":  {slices.Concat(ufw, kubeProxy), ours + " ufw-after-logging-forward ufw-reject-forward KUBE-FORWARD KUBE-SERVICES"},
-		"an upgrade":             {slices.Concat(drop, former, kubeProxy), checks + ours},
-		"a move that was killed": {slices.Concat(drop, former, kubeProxy, former), checks + ours},
+		"Docker":                   {slices.Concat(drop, kubeProxy, docker), checks + "DOCKER-USER DOCKER-FORWARD" + ours},
+		"ufw denies":               {slices.Concat(drop, kubeProxy, ufw), checks + ufwRules + ours + ufwDefault},
+		"ufw rejects":              {slices.Concat(drop, kubeProxy, ufwRejects), checks + ufwRules + ours + ufwDefault},
+		"a rule behind ufw":        {slices.Concat(drop, ufw, []string{"-A FORWARD " + ban}), ufwRules + ufwDefault + "DROP" + ours},
+		"checks behind the end":    {slices.Concat(ufwRejects, kubeProxy), ufwRules + ours + ufwDefault + checks},
+		"a final rule":             {[]string{"-A FORWARD " + ban, "-A FORWARD -j LOG", "-A FORWARD -j REJECT"}, "DROP" + ours + "LOG REJECT"},
+		"a log of pods":            {slices.Concat(drop, []string{"-A FORWARD -s 10.0.0.0/8 -j LOG"}), "LOG" + ours},
+		"a final rule in a chain":  {[]string{ownChain, "-A U " + ban, "-A U -j REJECT"}, "U DROP" + ours + "REJECT"},
+		"a goto":                   {slices.Concat(drop, []string{"-A FORWARD -g U", "-A U " + ban}), "DROP" + ours},
+		"all hooks log and reject": {[]string{ownChain, "-A INPUT -j U", "-A U -j LOG", "-A U -j REJECT"}, ours + "U LOG REJECT"},
+		"all hooks share rules":    {[]string{ownChain, "-A INPUT -j U", "-A U " + ban, "-A U -j REJECT"}, "U DROP REJECT"},
+		"an appended rule":         {slices.Concat(drop, kubeProxy, former, []string{"-A FORWARD " + ban}), checks + "DROP" + ours},
+		"an appended chain":        {slices.Concat(drop, former, []string{ownChain, "-A U " + ban, "-A U -j DROP"}), "U DROP" + ours + "DROP"},
+		"a move that was killed":   {slices.Concat(drop, former, kubeProxy, former), checks + ours},
 	}
 
 	for _, tool := range backEnds {
 		t.Run(tool, func(t *testing.T) {
 			testutils.Kernel(t, testutils.Tool(tool))
-			needs := func() State { return look(t).WithNodePorts().Through("tunnel") }
+			needs := func() State { return look(t).With(TranslatedByWeir).Through("tunnel") }
 			for name, c := range cases {
-				restore(t, tool, c.rules...)
+				restore(t, tool, append([]string{"-N U"}, c.rules...)...)
 				for range 2 {
-					_, err := Keep(t.Context(), needs())
-					require.NoError(t, err, name)
-					require.Equal(t, strings.Fields(c.want), targets(t, tool), name)
+					keep(t, needs())
+					require.Equal(t, strings.Fields(c.want), targets(t, tool, "U"), name)
 				}
+				require.Equal(t, strings.Contains(c.want, ours), len(needs().Lacking()) == 0, name)
 
 				require.NoError(t, Withdraw(t.Context(), needs()), name)
-				for _, r := range needs().Missing {
-					sh(t, r.Command())
-				}
-				require.Equal(t, strings.Fields(c.want), targets(t, tool), "%s, by the commands for people", name)
-				require.Empty(t, needs().Missing, name)
+				require.NotContains(t, sh(t, tool+" -S"), comment, name)
 			}
 		})
 	}

@@ -1,7 +1,6 @@
 package filter
 
 import (
-	"bytes"
 	"net/netip"
 	"slices"
 
@@ -13,18 +12,31 @@ import (
 
 const legacyTable = "filter"
 
-// legacyChain reads the chain FORWARD of iptables-legacy. Without that table, the chain is empty and accepts.
-func legacyChain(family xtables.Family, podLinks string) (seen, error) {
+var loggingTargets = []string{"LOG", "NFLOG"}
+
+// legacyChains reads the chain FORWARD of iptables-legacy. Without that table, the chain is empty and accepts.
+func legacyChains(family xtables.Family, podLinks string) ([]seen, []Rule, error) {
 	chains, err := family.Read(legacyTable)
 	if err != nil {
-		return seen{}, err
+		return nil, nil, err
 	}
 
 	forward := Chain{Tool: family.Tool, Family: family.Name, Name: "FORWARD"}
 	if chains[forward.Name].Policy == xtables.Drop {
 		forward.Drops = "policy"
 	}
-	return legacyRules(chains, podLinks).read(forward)
+
+	callers := func(name string) (n int, _ error) {
+		for _, c := range chains {
+			for _, rule := range c.Rules {
+				if rule.Chain == name {
+					n++
+				}
+			}
+		}
+		return n, nil
+	}
+	return newReader(legacyRules(chains, podLinks), callers).read(forward)
 }
 
 func legacyRules(chains map[string]xtables.Chain, podLinks string) table {
@@ -36,9 +48,9 @@ func legacyRules(chains map[string]xtables.Chain, podLinks string) table {
 	}
 }
 
-// legacyEntry knows the same conditions as match: just one prefix, one device, the links of pods or the mark of node ports.
+// legacyEntry knows the same conditions as match: just one prefix, one device, the links of pods or a kind of Clients.
 func legacyEntry(r xtables.Rule, podLinks string) entry {
-	e := entry{verdict: legacyVerdict(r), mayDrop: slices.Contains(decidingTargets, r.Target)}
+	e := entry{verdict: legacyVerdict(r), mayDrop: slices.Contains(decidingTargets, r.Target), logs: slices.Contains(loggingTargets, r.Target)}
 
 	var conditions []accepts
 	if r.Undecoded {
@@ -61,7 +73,7 @@ func legacyEntry(r xtables.Rule, podLinks string) entry {
 		if m.Name == "comment" {
 			e.comment = unix.ByteSliceToString(m.Data)
 		} else {
-			conditions = append(conditions, accepts{nodePorts: m.Name == "mark" && bytes.Equal(m.Data, markInfo)})
+			conditions = append(conditions, accepts{clients: clientsOfExtension(m.Name, m.Data)})
 		}
 	}
 

@@ -1,11 +1,9 @@
 package filter
 
 import (
-	"cmp"
 	"context"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/google/nftables/expr"
 
@@ -21,7 +19,7 @@ type accepts struct {
 	fromPods   bool // by their links
 	toPods     bool
 	everything bool
-	nodePorts  bool   // by their mark
+	clients    Clients
 	replies    bool   // by the state of their connection
 	devices    []Rule // without their chain
 }
@@ -29,10 +27,12 @@ type accepts struct {
 func (a *accepts) add(b accepts) {
 	a.from, a.to = append(a.from, b.from...), append(a.to, b.to...)
 	a.devices = append(a.devices, b.devices...)
-	a.nodePorts = a.nodePorts || b.nodePorts
+	a.clients |= b.clients
 	a.replies = a.replies || b.replies
 	a.fromPods, a.toPods, a.everything = a.fromPods || b.fromPods, a.toPods || b.toPods, a.everything || b.everything
 }
+
+func (a accepts) namesLink() bool { return a.fromPods || a.toPods || len(a.devices) > 0 }
 
 func (a accepts) holds(pool netip.Prefix, to bool) bool {
 	prefixes, links := a.from, a.fromPods
@@ -47,11 +47,10 @@ func (a accepts) holds(pool netip.Prefix, to bool) bool {
 	return links || a.everything
 }
 
-// seen is a chain as it was read.
+// seen is a chain that drops by default.
 type seen struct {
 	chain   Chain
 	accepts accepts // not by rules of ours
-	ours    []Rule
 }
 
 // Look reads the node's packet filter. podLinks is how the names of the pods'
@@ -59,23 +58,20 @@ type seen struct {
 func Look(ctx context.Context, pools []netip.Prefix, podLinks string) (State, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	chains, err := nftChains(ctx, podLinks)
+	chains, ours, err := nftChains(ctx, podLinks)
 	if err != nil {
 		return State{}, err
 	}
-	var s State
+	s := State{Ours: ours}
 	for _, family := range xtables.Families {
-		c, err := legacyChain(family, podLinks)
+		more, ours, err := legacyChains(family, podLinks)
 		if err != nil {
 			s.Unseen = err.Error()
 		}
-		chains = append(chains, c)
+		chains = append(chains, more...)
+		s.Ours = append(s.Ours, ours...)
 	}
 	for _, c := range chains {
-		s.Ours = append(s.Ours, c.ours...)
-		if c.chain.Drops == "" {
-			continue
-		}
 		if slices.ContainsFunc(pools, c.chain.sees) {
 			s.dropping = append(s.dropping, c)
 		}
@@ -97,92 +93,61 @@ type entry struct {
 	verdict expr.Verdict
 	mayDrop bool // it leaves the verdict to a map or to a program
 	comment string
-	handle  uint64 // of nft
+	logs    bool
+	at      position
 }
 
 // table returns the rules of a chain.
 type table func(chain string) ([]entry, error)
 
-// read judges a base chain.
-func (t table) read(chain Chain) (seen, error) {
-	s := seen{chain: chain}
-	rules, err := t(chain.Name)
-	if err != nil {
-		return seen{}, err
-	}
-
-	isOurs := func(e entry) bool { return e.comment == comment && chain.Writable() }
-	ended := false
-	for i, e := range rules {
-		at := position{i + 1, e.handle}
-		switch {
-		case isOurs(e):
-			for _, r := range e.matches.rules() {
-				r.at = at
-				r.unreached = ended
-				s.ours = append(s.ours, r)
-			}
-		case !ended:
-			if ended, err = t.follow(e, &s.accepts, 0); err != nil {
-				return seen{}, err
-			}
-			if !ended && strings.HasPrefix(e.verdict.Chain, "KUBE-") {
-				s.chain.kubeProxy = at
-			}
-		}
-	}
-
-	if ended {
-		s.chain.Drops = cmp.Or(s.chain.Drops, "last rule")
-	}
-	for i := range s.ours {
-		s.ours[i].Chain = s.chain
-	}
-	return s, nil
-}
-
 // follow adds what a rule accepts, also in the chains to which it leads. It reports whether the rule drops all other packets.
-func (t table) follow(e entry, accepted *accepts, depth int) (dropsRest bool, err error) {
+func (r *reader) follow(e entry, accepted *accepts, depth int) (dropsRest bool) {
 	a := e.matches
 	leadsOn := e.verdict.Chain != "" && depth < maxDepth
 	switch {
 	case e.verdict.Kind == expr.VerdictAccept:
 		accepted.add(a)
 	case a.everything && e.verdict.Kind == expr.VerdictDrop:
-		return true, nil
+		return true
+	case a.everything && e.verdict.Chain == "KUBE-FORWARD":
+		accepted.clients |= TranslatedByKubeProxy
 	case a.everything && leadsOn:
-		return t.walk(e.verdict.Chain, accepted, depth+1)
+		return r.walk(e.verdict.Chain, accepted, depth+1)
 	case len(a.rules()) > 0 && leadsOn: // as to a zone of firewalld
 		var zone accepts
-		_, err = t.walk(e.verdict.Chain, &zone, depth+1)
+		r.walk(e.verdict.Chain, &zone, depth+1)
 		if zone.everything {
 			accepted.add(a)
 		}
 	}
-	return false, err
+	return false
 }
 
-// walk follows the rules of a chain that is no base chain.
-func (t table) walk(chain string, accepted *accepts, depth int) (dropsRest bool, err error) {
-	rules, err := t(chain)
+// walk follows the rules of a chain. Its final drop is a default unless some packets return before it, to the calling chain.
+func (r *reader) walk(chain string, accepted *accepts, depth int) (dropsRest bool) {
 	someReturn := false
-	for _, e := range rules {
-		dropsRest, err := t.follow(e, accepted, depth)
-		if dropsRest || err != nil {
-			return !someReturn, err
+	for _, e := range r.foreign[chain] {
+		if r.follow(e, accepted, depth) {
+			return !someReturn || depth == 0
 		}
 
 		if e.verdict.Kind == expr.VerdictReturn || e.verdict.Kind == expr.VerdictGoto {
 			if e.matches.everything {
 				break
 			}
-			someReturn = true
+			someReturn = someReturn || e.verdict.Kind == expr.VerdictReturn || !r.neverReturns(e.verdict.Chain, depth+1)
 		}
 	}
-	return false, err
+	return false
 }
 
-// rules returns the prefixes, devices and mark in the form of Weir's rules, without their chain.
+// neverReturns reports whether a chain gives all packets their verdict.
+func (r *reader) neverReturns(chain string, depth int) bool {
+	var accepted accepts
+	return depth < maxDepth && (r.walk(chain, &accepted, depth) || accepted.everything)
+}
+
+// rules returns the prefixes, devices and clients in the form of Weir's rules, without their chain.
 func (a accepts) rules() []Rule {
 	out := slices.Clone(a.devices)
 	for _, p := range a.from {
@@ -191,8 +156,8 @@ func (a accepts) rules() []Rule {
 	for _, p := range a.to {
 		out = append(out, Rule{Prefix: p, To: true})
 	}
-	if a.nodePorts {
-		out = append(out, Rule{NodePorts: true})
+	if a.clients != 0 {
+		out = append(out, Rule{Clients: a.clients})
 	}
 	return out
 }

@@ -15,6 +15,8 @@ import (
 	"github.com/weirnet/weir/internal/linux/nft"
 )
 
+const tableHasOwner = 2 // NFT_TABLE_F_OWNER
+
 // tableFamilies are those whose chains see routed packets.
 var tableFamilies = map[string]nftables.TableFamily{"ip": nftables.TableFamilyIPv4, "ip6": nftables.TableFamilyIPv6, "inet": nftables.TableFamilyINet}
 
@@ -28,7 +30,7 @@ func (r Rule) insertNft(b *nft.Batch) {
 		if r.To {
 			key = expr.MetaKeyOIFNAME
 		}
-		b.Insert(r.Chain.inKernel(), r.Chain.kubeProxy.handle, comment, nft.Meta(key).IsName(r.Device), nft.Accept)
+		b.Insert(r.Chain.inKernel(), r.Chain.after.handle, comment, nft.Meta(key).IsName(r.Device), nft.Accept)
 		return
 	}
 
@@ -37,33 +39,43 @@ func (r Rule) insertNft(b *nft.Batch) {
 	if r.To {
 		offset = f.Destination
 	}
-	b.Insert(c, r.Chain.kubeProxy.handle, comment, f.Address(c.Table, offset).In(r.Prefix), nft.Accept)
+	b.Insert(c, r.Chain.after.handle, comment, f.Address(c.Table, offset).In(r.Prefix), nft.Accept)
 }
 
 // nftChains reads the base chains that see forwarded packets.
-func nftChains(ctx context.Context, podLinks string) (out []seen, err error) {
+func nftChains(ctx context.Context, podLinks string) (out []seen, ours []Rule, err error) {
 	err = nft.With(ctx, func(conn nft.Conn) error {
+		tables, err := conn.Tables()
+		if err != nil {
+			return err
+		}
 		chains, err := conn.Chains(&nftables.Table{})
 		for _, c := range chains {
 			chain := Chain{Tool: "nft", Family: familyName(c.Table), Table: c.Table.Name, Name: c.Name}
 			if chain.Family == "" || c.Type != nftables.ChainTypeFilter || *c.Hooknum != *nftables.ChainHookForward {
 				continue
 			}
+			chain.owned = slices.ContainsFunc(tables, func(t *nftables.Table) bool {
+				return t.Family == c.Table.Family && t.Name == c.Table.Name && t.Flags&tableHasOwner != 0
+			})
 			if *c.Policy == nftables.ChainPolicyDrop {
 				chain.Drops = "policy"
 			}
-			s, err := nftTable(conn, c.Table, podLinks).read(chain)
+
+			callers := func(name string) (int, error) { return conn.Callers(c.Table, name) }
+			places, rules, err := newReader(nftTable(conn, c.Table, podLinks), callers).read(chain)
 			if err != nil {
 				return err
 			}
-			out = append(out, s)
+			out = append(out, places...)
+			ours = append(ours, rules...)
 		}
 		return err
 	})
 	if errors.Is(err, nft.ErrUnsupported) {
-		return nil, nil
+		return nil, nil, nil
 	}
-	return out, err
+	return out, ours, err
 }
 
 func familyName(t *nftables.Table) string {
@@ -87,11 +99,16 @@ func nftTable(conn nft.Conn, t *nftables.Table, podLinks string) table {
 				verdict: verdict,
 				mayDrop: slices.ContainsFunc(r.Exprs, decidesElsewhere),
 				comment: r.Comment,
-				handle:  r.Handle,
+				logs:    slices.ContainsFunc(r.Exprs, logs),
+				at:      position{handle: r.Handle},
 			})
 		}
 		return entries, err
 	}
+}
+
+func logs(e nft.Expr) bool {
+	return e.Name == "log" || slices.Contains(loggingTargets, strings.TrimPrefix(e.Name, "xt "))
 }
 
 // split returns the parts of a rule. An unknown expression is a nil condition; a reject is a drop.
@@ -122,13 +139,13 @@ func take[T expr.Any](list *[]expr.Any) (first T) {
 }
 
 // match returns the packets that meet the conditions; none unless these are just one prefix,
-// one device, the links of pods or the mark of node ports.
+// one device, the links of pods or a kind of Clients.
 func match(rest []expr.Any, family nftables.TableFamily, podLinks string) (a accepts) {
 	if len(rest) == 0 {
 		return accepts{everything: true}
 	}
-	if matchesMark(rest) {
-		return accepts{nodePorts: true}
+	if clients := matchClients(rest); clients != 0 {
+		return accepts{clients: clients}
 	}
 	if matchesEstablished(rest) {
 		return accepts{replies: true}

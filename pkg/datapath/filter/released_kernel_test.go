@@ -19,7 +19,7 @@ func TestReleasedRulesAreRecognisedAndWithdrawn(t *testing.T) {
 			s := look(t)
 			require.NotEmpty(t, s.Ours)
 			for _, r := range s.Ours {
-				require.False(t, r.early(), r.Command())
+				require.False(t, r.early(), r.Subject())
 			}
 
 			require.NoError(t, Withdraw(t.Context(), s))

@@ -17,6 +17,7 @@ import (
 	"github.com/weirnet/weir/internal/service/standin/follower"
 	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/datapath/attach"
+	"github.com/weirnet/weir/pkg/datapath/filter"
 	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/datapath/orchestrator"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
@@ -246,8 +247,11 @@ func (c Config) transit(nodes *cluster.Cluster) upkeep.Transit {
 		}
 		return prefixes
 	}
-	if c.Routing.NodePorts {
-		t.RemotePods = t.OtherPods
+	switch {
+	case c.Routing.NodePorts:
+		t.Clients = filter.TranslatedByWeir
+	case c.Routing.KubeProxy:
+		t.Clients = filter.TranslatedByKubeProxy
 	}
 	return t
 }
