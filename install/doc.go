@@ -9,7 +9,7 @@
 // licenses.sh collects the licences for all of them. publish.sh pushes a release to a registry ("make publish"), and site.sh builds the manual ("make docs").
 // go.sh, debs.sh and tool.sh install Go, Debian packages and build tools ("make deps").
 //
-// An upgrade reads the installed identity store from the ConfigMap weir. A rendering that cannot read the cluster
+// An upgrade reads the installed identity store and routing from the ConfigMap weir. A rendering that cannot read the cluster
 // may be applied by any tool, so it has no hook.
 //
 // # Neighbours
@@ -22,7 +22,7 @@
 // weir.yaml, docs/helm-values.md and the names of settings in the schema are generated.
 // All values of the chart are in its schema; other settings go through agent.settings. chart/templates/_check.tpl refuses
 // those that the agent would refuse.
-// The chart has no CRDs: the operator installs them. The agent may write only Events and Weir's own kinds.
+// The chart has no CRDs: the operator installs them. The agent may write only Events, Weir's own kinds and the ConfigMap weir-routing.
 //
 // # Try it
 //

@@ -43,7 +43,9 @@ func TestTheChartRefusesChangesOfEncryptionThatLosePackets(t *testing.T) {
 		{"{routing: vxlan, encryption: wireguard}", "agent.settings.encryption=wireguard", ""},
 		{"{routing: vxlan, encryption: wireguard}", "routing=vxlan", "--reuse-values to keep wireguard"},
 		{"{routing: vxlan, encryption: wireguard}", "agent.settings.encryption=migrate", ""},
-		{"{routing: vxlan, encryption: migrate}", "agent.settings.encryption=off", "add --set routing=vxlan"},
+		{"{routing: vxlan, encryption: migrate}", "agent.settings.encryption=off,routing=native", "add --set routing=vxlan"},
+		{"{routing: vxlan, encryption: migrate}", "agent.settings.encryption=off", ""},
+		{"routing: auto", "agent.settings.encryption=migrate", "first roll out routing=vxlan"},
 		{"{routing: vxlan, encryption: migrate}", "agent.settings.encryption=off,routing=vxlan", ""},
 	} {
 		s.Apply(`{apiVersion: v1, kind: ConfigMap, metadata: {name: weir, namespace: kube-system}, data: {weir.yaml: "` + c.installed + `"}}`)

@@ -85,6 +85,6 @@ func TestG20_TheTokenOfAnAgentChangesOnlyOwnKindsAndReadsNoSecret(t *testing.T) 
 		"weirclaims.weir.net [] [] [get create]", crd + "[weirclaims.weir.net] [get]",
 		"weirendpointslices.weir.net [] [] [list watch create update]", crd + "[weirendpointslices.weir.net] [get]",
 		"servicecidrs.networking.k8s.io [] [] [list]", "events [] [] [create]", "weirhistories.weir.net [] [] [patch]",
-		"ciliumegressgatewaypolicies.cilium.io [] [] [list]",
+		"ciliumegressgatewaypolicies.cilium.io [] [] [list]", "configmaps [] [weir-routing] [get patch]", "daemonsets.apps [] [weir] [get]",
 	}, others)
 }

@@ -35,9 +35,15 @@ data:
     masquerade: nftables
     node-probe: 1m
     proxy: external
-    routing: native
+    routing: auto
     service-cidrs:
     - 10.96.0.0/12
+---
+# Source: weir/templates/routing.yaml
+# The agents note the cluster's routing mode here. With "routing: auto", all of them use it.
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: weir-routing, namespace: kube-system}
 ---
 # Source: weir/templates/history.yaml
 # This role owns the CRD, so Kubernetes deletes all copies of the history with it.
@@ -166,12 +172,27 @@ rules:
 - {verbs: [get, update, patch, delete], apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [weir-operator]}
 - {verbs: [list, watch], apiGroups: [""], resources: [pods]}
 ---
+# Source: weir/templates/routing.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: weir-routing, namespace: kube-system}
+rules:
+- {verbs: [get, patch], apiGroups: [""], resources: [configmaps], resourceNames: [weir-routing]}
+- {verbs: [get], apiGroups: [apps], resources: [daemonsets], resourceNames: [weir]} # its age tells an upgrade from a new installation
+---
 # Source: weir/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata: {name: weir-operator, namespace: kube-system}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: weir-operator}
 subjects: [{kind: ServiceAccount, name: weir-operator, namespace: kube-system}]
+---
+# Source: weir/templates/routing.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: weir-routing, namespace: kube-system}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: weir-routing}
+subjects: [{kind: ServiceAccount, name: weir, namespace: kube-system}]
 ---
 # Source: weir/templates/operator.yaml
 apiVersion: v1
@@ -193,7 +214,7 @@ spec:
       annotations:
         cluster-autoscaler.kubernetes.io/enable-ds-eviction: "false"
         kubectl.kubernetes.io/default-container: agent
-        weir.dev/settings: b55c141b59e793cf7f7a54f785f9f9288ad13c615d65baa9506efef7061c5281
+        weir.dev/settings: 0856ff4b3693b35a538e1c587e443bc510da3b477693feabce739910535122ce
       labels:
         app.kubernetes.io/name: weir
     spec:

@@ -617,6 +617,7 @@ components:
         components: {type: array, items: {$ref: "#/components/schemas/Component"}}
         endpoints: {$ref: "#/components/schemas/EndpointCounts"}
         openDenials: {type: integer, description: "Connections that this node has denied in the last hour, and that still lack a rule. They are no warning."}
+        routing: {type: string, description: "How pods reach other nodes: native or vxlan. Absent on a single node and in chained mode."}
         version: {type: string, description: Software version of the agent.}
         apiVersion: {type: string}
         started: {type: string, format: date-time}

@@ -79,6 +79,9 @@ func (a *app) runStatus(c *cobra.Command, all bool, wait time.Duration) error {
 	err = a.show(s, func() error {
 		a.printStatusLine("%s: %s", s.Verdict, headline(s))
 		fmt.Fprintf(a.out, "endpoints: %d, ready %d, degraded %d\n", s.Endpoints.Total, s.Endpoints.Ready, s.Endpoints.Degraded)
+		if s.Routing != "" {
+			fmt.Fprintf(a.out, "routing: %s\n", s.Routing)
+		}
 		a.printWarnings(s, all)
 		a.printOpenDenials(s, "weir flows denied")
 		return nil
@@ -96,7 +99,11 @@ func (a *app) showStatusOfNodes(nodes []remote.NodeStatus, all bool) error {
 			if s := n.Status; s == nil {
 				a.printStatusLine("== %s: unknown: %s", n.Node, n.Problem)
 			} else {
-				a.printStatusLine("== %s: %s: %s; %d of %d endpoints are ready", n.Node, s.Verdict, headline(*s), s.Endpoints.Ready, s.Endpoints.Total)
+				routing := ""
+				if s.Routing != "" {
+					routing = "; routing " + s.Routing
+				}
+				a.printStatusLine("== %s: %s: %s; %d of %d endpoints are ready%s", n.Node, s.Verdict, headline(*s), s.Endpoints.Ready, s.Endpoints.Total, routing)
 				a.printWarnings(*s, all)
 				a.printOpenDenials(*s, "weir flows denied --live")
 			}

@@ -107,8 +107,9 @@ func TestN50StatusWaitsForAnAgentThatIsReady(t *testing.T) {
 		t.Fatalf("it did not wait: %+v", got)
 	case <-time.After(3 * statusPoll):
 	}
-	f.status.Store(&gen.Status{Ready: true, Verdict: gen.StateOk, Summary: "all is well"})
+	f.status.Store(&gen.Status{Ready: true, Verdict: gen.StateOk, Summary: "all is well", Routing: "vxlan"})
 	got := <-done
 	require.Equal(t, exitOK, got.code)
 	require.Contains(t, got.out, "all is well")
+	require.Contains(t, got.out, "routing: vxlan\n")
 }

@@ -55,14 +55,14 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 		}.Module(),
 		denialscell.Config{Kubernetes: c.kubernetes.client, Events: c.history.events, Chained: c.chained}.Module(),
 		copycell.Config{On: c.history.copy && c.history.days > 0, Node: c.NodeName, Kubernetes: c.kubernetes.client}.Module(),
-		{ID: "settings", Does: "the settings in force", Provide: []any{c.openSettings}},
+		{ID: "settings", Does: "the settings in force", Provide: []any{c.openSettings}, Steps: []startup.Step{c.followRouting()}},
 		metricscell.Config{Addr: c.metrics, Flows: c.flowsAt, Context: c.FlowMetricsContext, Aliases: c.MetricsCompat != "", Kubernetes: c.kubernetes.client}.Module(),
 		apicell.Config{
 			Settings: api.Settings{
 				NodeName: c.NodeName, ClusterName: c.ClusterName, Socket: c.SocketPath, ConfigFile: c.ConfigFile, IngressPods: ingressPods,
 				RunDir: c.RunDir, StateDir: c.StateDir, CNIConfDir: c.CNIConfDir, BPF: c.BPFRoot, SourceDir: c.SourceDir, Mode: mode,
 				Pool: ipam.DefaultPool, Gateway4: c.pool.gw4, Gateway6: c.pool.gw6, IPv4: ipv4, IPv6: ipv6,
-				OutsideClientsAreWorld: !c.chained.On || c.chained.EnforcesAny(),
+				OutsideClientsAreWorld: !c.chained.On || c.chained.EnforcesAny(), Routing: c.routingInUse(),
 			},
 			Root: root, SocketGroup: c.SocketGroup, Parallel: c.Requests, DataDir: c.DataDir, Exclusive: c.CNIExclusive, Kubernetes: c.kubernetes.on(), Log: c.log,
 			NodePorts: c.cluster.NodePorts, Chained: c.chained.On,

@@ -11,13 +11,14 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/weirnet/weir/internal/routerpod"
+	"github.com/weirnet/weir/internal/routingmode"
 	"github.com/weirnet/weir/pkg/datapath/route"
 	"github.com/weirnet/weir/pkg/settings"
 )
 
 // clusterFlags declares the settings for traffic that leaves the node or goes to a Service.
 func (c *Config) clusterFlags(fs *pflag.FlagSet) {
-	fs.StringVar(&c.Routing, "routing", "off", "how pods reach the pods of other nodes: native (routed as they are, by spec.podCIDRs of the Node objects), vxlan (through a tunnel between the nodes) or off (a single node)")
+	fs.StringVar(&c.Routing, "routing", "off", "how pods reach the pods of other nodes: native (routed as they are, by spec.podCIDRs of the Node objects), vxlan (through a tunnel between the nodes), auto (as the other nodes; needs the chart) or off (a single node)")
 	fs.Uint16Var(&c.cluster.Tunnel.Port, "tunnel-port", 8472, "with --routing=vxlan, the UDP port of the tunnel, the same on all nodes")
 	fs.StringVar(&c.TunnelUnderlay, "tunnel-underlay", "ipv4", "with --routing=vxlan, the outer family between nodes that both have addresses of both: ipv4 or ipv6")
 	fs.IntVar((*int)(&c.cluster.Tunnel.Table), "tunnel-route-table", 87, "with --routing=vxlan, the routing table for packets from pods to the addresses of other nodes")
@@ -42,10 +43,14 @@ func (c *Config) clusterFlags(fs *pflag.FlagSet) {
 // validateCluster completes c.cluster and c.services. The pools must have been parsed.
 func (c *Config) validateCluster() (err error) {
 	s := &c.cluster
-	s.MultiNode, s.Masquerade, s.Table, s.MTU = c.Routing == "native" || c.Routing == "vxlan", c.Masquerade == "nftables", route.Table(c.RouteTable), c.MTU
+	s.MultiNode = c.Routing == routingmode.Native || c.Routing == routingmode.VXLAN || c.Routing == routingmode.Auto
+	s.Masquerade, s.Table, s.MTU = c.Masquerade == "nftables", route.Table(c.RouteTable), c.MTU
 	// An unquoted off in the configuration file is read as false.
 	if !s.MultiNode && c.Routing != "off" && c.Routing != "false" {
-		return fmt.Errorf("routing: %q is not supported; give native, vxlan or off", c.Routing)
+		return fmt.Errorf("routing: %q is not supported; give auto, native, vxlan or off", c.Routing)
+	}
+	if c.Routing == routingmode.Auto && !c.kubernetes.on() {
+		return errors.New("routing: auto reads the cluster's mode from the API server; give kubeconfig or in-cluster too, or give native or vxlan")
 	}
 	if err := c.validateTunnel(); err != nil {
 		return err
@@ -68,6 +73,7 @@ func (c *Config) validateCluster() (err error) {
 	c.SocketLB = c.SocketLB || s.NodePorts
 	s.KubeProxy = !s.NodePorts && c.kubernetes.on()
 	s.Chained = c.chained
+	s.Pools = nil // the settings are validated again when the API server has completed them
 	for _, p := range []netip.Prefix{c.pool.v4, c.pool.v6} {
 		if p.IsValid() {
 			s.Pools = append(s.Pools, p)
@@ -93,8 +99,10 @@ func (c *Config) validateCluster() (err error) {
 func (c *Config) validateTunnel() error {
 	t := &c.cluster.Tunnel
 	t.On, t.IPv6 = c.Routing == "vxlan", c.TunnelUnderlay == "ipv6"
+	t.OpenFirewall = c.AcceptForward
+	t.ReplacesPlugins = c.CNIExclusive && c.kubernetes.on()
 	switch {
-	case !t.On:
+	case !t.On && c.Routing != "auto":
 	case !t.IPv6 && c.TunnelUnderlay != "ipv4":
 		return fmt.Errorf("tunnel-underlay: %q is not known; give ipv4 or ipv6", c.TunnelUnderlay)
 	case t.Port == 0:

@@ -43,7 +43,7 @@ func (c *Config) validateEgress() error {
 		return nil
 	case port == 0:
 		return errors.New("egress-gateway-port: 0 is no port; give one such as 8473")
-	case c.cluster.Tunnel.On && port == c.cluster.Tunnel.Port:
+	case (c.cluster.Tunnel.On || c.Routing == "auto") && port == c.cluster.Tunnel.Port:
 		return fmt.Errorf("egress-gateway-port: %d is the tunnel-port; give another one", port)
 	case encryption != 0 && (port == encryption || port == encryption+1):
 		return fmt.Errorf("egress-gateway-port: encryption uses %d; give another port", port)

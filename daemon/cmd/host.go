@@ -30,6 +30,7 @@ func (c *Config) validateHost() error {
 		return fmt.Errorf("host-policy-grace: %s is negative; give 0 for no grace", h.Grace)
 	}
 	h.Node, h.DataDir = c.NodeName, c.DataDir
+	h.TunnelPort = 0
 	if c.Routing == "vxlan" {
 		h.TunnelPort = c.cluster.Tunnel.Port
 	}

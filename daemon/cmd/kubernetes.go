@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/weirnet/weir/internal/routingmode"
 	"github.com/weirnet/weir/pkg/api"
 	apicell "github.com/weirnet/weir/pkg/api/cell"
 	"github.com/weirnet/weir/pkg/hostpolicy"
@@ -30,6 +31,7 @@ type kubernetes struct {
 	prefixes       []netip.Prefix // of the Node, if they are the pools
 
 	hostPolicy *hostpolicy.Restored // set by restoreHostPolicy
+	routing    *routingmode.Agent   // set by recallRouting; nil: the node has no routing or no API server
 }
 
 func (k *kubernetes) flags(fs *pflag.FlagSet) {
@@ -70,15 +72,18 @@ func (c *Config) validateKubernetes() error {
 	return parseListen(&c.kubernetes.healthAt, "health-addr", c.kubernetes.healthAddr, 9880)
 }
 
-// connect reads the credentials. Unless --ipam is pool, it waits for the pod prefixes, which
-// most modules need, and shows the reason for the wait in the status.
+// connect reads the credentials. It then waits for the routing mode and the pod prefixes, which
+// most modules need, if they come from the API server. The status shows the reason for the wait.
 func (c *Config) connect(ctx context.Context, log *slog.Logger) (err error) {
 	k := &c.kubernetes
 	if !k.on() {
 		return nil
 	}
-	if k.client, err = k8s.NewClient(k.access); err != nil || !k.fromCluster() {
+	if k.client, err = k8s.NewClient(k.access); err != nil {
 		return err
+	}
+	if !k.fromCluster() && c.Routing != routingmode.Auto {
+		return c.settleRouting(ctx, nil) // a named mode needs no wait
 	}
 	const step = "waiting for the pod prefixes of this node"
 	var doing atomic.Value
@@ -87,11 +92,21 @@ func (c *Config) connect(ctx context.Context, log *slog.Logger) (err error) {
 	g, ctx := errgroup.WithContext(ctx)
 	door := apicell.Config{Settings: api.Settings{Socket: c.SocketPath}, SocketGroup: c.SocketGroup}
 	g.Go(func() error { return door.ServeStatus(ctx, log, func() string { return doing.Load().(string) }) })
-	prefixes, err := k.client.PodPrefixes(ctx, c.NodeName, k.pool(), c.DataDir, log, func(why error) {
-		if now := step + ": " + why.Error(); doing.Swap(now) != now {
-			log.Warn("Waiting for the pod prefixes of this node", "why", why)
-		}
-	})
+	var prefixes []netip.Prefix
+	if k.fromCluster() {
+		prefixes, err = k.client.PodPrefixes(ctx, c.NodeName, k.pool(), c.DataDir, log, func(why error) {
+			if now := step + ": " + why.Error(); doing.Swap(now) != now {
+				log.Warn("Waiting for the pod prefixes of this node", "why", why)
+			}
+		})
+	}
+	if err == nil {
+		err = c.settleRouting(ctx, func(why error) {
+			if now := "waiting for the cluster's routing mode: " + why.Error(); doing.Swap(now) != now {
+				log.Warn("Waiting for the cluster's routing mode", "why", why)
+			}
+		})
+	}
 	done()
 	if err = errors.Join(g.Wait(), err); err != nil {
 		return err
@@ -104,7 +119,7 @@ func (c *Config) usePrefixes(prefixes []netip.Prefix) error {
 	if !c.kubernetes.fromCluster() || len(prefixes) == 0 {
 		return nil
 	}
-	c.kubernetes.prefixes, c.IPv4Pool, c.IPv6Pool, c.cluster.Pools = prefixes, "", "", nil
+	c.kubernetes.prefixes, c.IPv4Pool, c.IPv6Pool = prefixes, "", ""
 	for _, p := range prefixes {
 		if p.Addr().Is4() {
 			c.IPv4Pool = p.String()

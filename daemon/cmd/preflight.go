@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 
+	"github.com/weirnet/weir/internal/routingmode"
 	"github.com/weirnet/weir/pkg/api"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/preflight"
@@ -50,9 +51,16 @@ func runPreflight(c *Config, out io.Writer) error {
 	}
 	const line = "%-5s %-17s %s\n"
 	failed := 0
+	if c.Routing == routingmode.Auto {
+		if err := c.assumeRouting(newLogger(c, out)); err != nil {
+			return err
+		}
+	}
 	n := c.preflight()
 	n.Tunnel = c.cluster.Tunnel.On // a running agent does not repeat this warning, because most nodes can ignore it
+	n.TunnelPort = c.cluster.Tunnel.Port
 	n.Encryption = c.cluster.Encryption.Mode.On()
+	n.NeedsLooseFilter = n.Encryption || (n.Tunnel && !c.cluster.KubeProxy)
 	for _, r := range n.Check(context.Background()) {
 		if len(r.Problems) == 0 {
 			fmt.Fprintf(out, line, "ok", r.Name, r.Seen)

@@ -171,6 +171,9 @@ func runAgent(cfg *Config, etcd OpenEtcd, logTo io.Writer) error {
 	if err := cfg.checkModeSwitch(); err != nil {
 		return err
 	}
+	if err := cfg.recallRouting(log); err != nil {
+		return err
+	}
 	if err := cfg.closePodCIDRs(); err != nil {
 		return err
 	}

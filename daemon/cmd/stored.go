@@ -31,6 +31,7 @@ func (c *Config) checkVersions() error {
 	}{
 		{c.DataDir, "address-history.json", 1},
 		{c.DataDir, "api-server/pod-prefixes.json", 1},
+		{c.DataDir, "api-server/routing.json", 1},
 		{c.DataDir, "api-server/store.json", 1},
 		{c.DataDir, "changed-settings.json", 1},
 		{c.DataDir, "encryption/peers.json", 1},

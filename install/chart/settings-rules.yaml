@@ -75,7 +75,7 @@ route-table: *positive
 router-pods:
   matches: ^[a-z0-9-]+/((?i:deployment|statefulset|daemonset|replicaset)/)?[a-zA-Z0-9_.-]+=.
   give: NAMESPACE/POD=PREFIX or NAMESPACE/KIND/NAME=PREFIX
-routing: {oneOf: [native, vxlan, "off"]}
+routing: {oneOf: [auto, native, vxlan, "off"]}
 run-dir: *path
 service-cidrs: {is: prefix}
 socket-path: *path

@@ -29,8 +29,9 @@ apiServer:
   port: 6443
   extraHosts: [] # further API servers with the same port; a program uses one of all, and moves on when it fails
 
-# native: the network carries the addresses of pods. vxlan: a tunnel between the nodes, on UDP port 8472.
-routing: native
+# vxlan: a tunnel between the nodes, on UDP port 8472. native: the network carries the addresses of pods.
+# auto: an upgrade keeps the mode, and a new installation gets vxlan.
+routing: auto
 
 # Packets from pods to the outside of the cluster get the node's address.
 masquerade: true

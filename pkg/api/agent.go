@@ -40,6 +40,7 @@ type State struct {
 type Settings struct {
 	NodeName, ClusterName             string
 	IngressPods                       string
+	Routing                           string // native or vxlan; empty: Weir connects no nodes
 	OutsideClientsAreWorld            bool
 	Socket, ConfigFile                string // paths, like those in the next line
 	RunDir, StateDir, CNIConfDir, BPF string
@@ -77,6 +78,7 @@ func (a Agent) Status(context.Context) gen.Status {
 		s.Summary = "the agent is well, but has denied connections"
 	}
 	s.OpenDenials = now.OpenDenials
+	s.Routing = a.Settings.Routing
 	return s
 }
 

@@ -129,7 +129,7 @@ func (c *Cluster) RouteMTU() int {
 
 // Steps returns the steps that carry the plan out. They must run in this order.
 func (c *Cluster) Steps() []upkeep.Step {
-	return []upkeep.Step{c.routeStep(), c.routerStep(), c.tunnelStep(), c.neighbourStep(), c.senderStep(), c.tableStep(), c.outsideStep(), c.firewallStep(), c.bypassStep(), c.encryptionStep()}
+	return []upkeep.Step{c.routeStep(), c.routerStep(), c.tunnelStep(), c.tunnelPortStep(), c.neighbourStep(), c.senderStep(), c.tableStep(), c.outsideStep(), c.firewallStep(), c.bypassStep(), c.encryptionStep()}
 }
 
 // Watch calls changed once the sources are in sync, and after every change of a node's network, until

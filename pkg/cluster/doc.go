@@ -27,7 +27,7 @@
 //   - The nodes of a peer in a mesh get paths like any other. But they and their gateway addresses are
 //     outside addresses, and the tunnel carries no identity numbers to or from them.
 //     Source checks and probes apply to them as to this cluster's nodes.
-//   - A route of another program is never changed.
+//   - A route of another program is never changed. Only the tunnel device of a replaced plugin is removed, after its last pod.
 //   - The tunnel's map is filled and its programs are attached before its device comes up.
 //     While the tunnel cannot be set up, no route is changed.
 //   - An uplink has its program before weir_nodes names it, and loses it afterwards.

@@ -42,6 +42,12 @@ func (c *Cluster) ensureRoutes(ctx context.Context) (r upkeep.Result, err error)
 		return r, err
 	}
 	transport.setUp(ctx, c, &r)
+	if c.removeLeftover() { // its routes have gone with it
+		if err := c.Plan(); err != nil {
+			return r, err
+		}
+		transport.setUp(ctx, c, &r)
+	}
 	now := map[netip.Prefix]route.Hop{}
 	for _, p := range paths(c.nodes) {
 		hop := p.hop

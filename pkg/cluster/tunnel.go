@@ -31,6 +31,9 @@ type TunnelSettings struct {
 	Table route.Table   // for the routes from pods to the addresses of other nodes
 	Store bool          // the node has a shared store, so somebody will call SetShared
 	Kind  nodemap.Store // of that store
+
+	OpenFirewall    bool // the default of the node's firewall must not drop the tunnel's packets
+	ReplacesPlugins bool // no other plugin starts pods, and the source has all Pods
 }
 
 // Overlay is the data plane's part in the tunnel.
@@ -166,6 +169,9 @@ func (c *Cluster) writeTunnel(ctx context.Context, was, now *openTunnel, r *upke
 	}
 	opened, err := d.Open(now.mtu, now.addresses)
 	if err != nil {
+		return err
+	}
+	if err := c.showMarksToFilter(); err != nil {
 		return err
 	}
 	ruled, err := c.cfg.Tunnel.Table.SetRules(now.sources)

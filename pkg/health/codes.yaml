@@ -327,6 +327,9 @@
     - code: tunnel
       cause: The VXLAN device cannot be set up, often because its port is taken.
       next: Follow the warning; see [the tunnel](cluster.md#the-tunnel).
+    - code: tunnel-port
+      cause: The rule for the tunnel cannot be added to the node's firewall.
+      next: Open [the port](routing.md) yourself.
     - code: encryption
       cause: A WireGuard device, its routes or a key file cannot be written.
       next: Follow the warning; see [the requirements](encryption.md#requirements).

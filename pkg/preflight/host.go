@@ -88,8 +88,8 @@ func processes(_ context.Context, r *Result) error {
 func (h host) rpFilter(_ context.Context, r *Result) error {
 	all := h.value("proc/sys/net/ipv4/conf/all/rp_filter")
 	r.Seen = "all.rp_filter is " + all + "; Weir works with 0, 1 and 2"
-	if h.Tunnel && all == "1" {
-		r.warn("with the tunnel, a strict rp_filter drops connections from other nodes to a host port or node port that leads to a local pod",
+	if h.NeedsLooseFilter && all == "1" {
+		r.warn("with encryption, or with the tunnel and without kube-proxy, a strict rp_filter drops connections from other nodes to a host port or node port that leads to a local pod",
 			writeCommand("/etc/sysctl.d/99-weir-tunnel.conf", "net.ipv4.conf.all.rp_filter = 2")+" && sysctl --system")
 	}
 	files, runs := h.daemons["systemd-udevd"] // it applies sysctl.d to every new link

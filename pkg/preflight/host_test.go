@@ -98,7 +98,7 @@ func TestAStrictFilterBesideTheTunnel(t *testing.T) {
 	root := fakeHost(t, "sh", "node", files{"proc/sys/net/ipv4/conf/all/rp_filter": "1\n"})
 	for tunnel, want := range map[bool]int{false: 0, true: 1} {
 		var r Result
-		require.NoError(t, Node{Tunnel: tunnel}.host(root).rpFilter(t.Context(), &r))
+		require.NoError(t, Node{Tunnel: true, NeedsLooseFilter: tunnel}.host(root).rpFilter(t.Context(), &r))
 		require.Len(t, r.Problems, want)
 	}
 }

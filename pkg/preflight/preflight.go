@@ -24,6 +24,9 @@ type Node struct {
 
 	Nftables, Tunnel, Kubernetes, AllowOverlap, AcceptForward bool
 
+	TunnelPort       uint16
+	NeedsLooseFilter bool // replies to other nodes take the tunnel, although the requests have not
+
 	Encryption bool // between nodes
 	Chained    bool // another plugin connects the pods
 }
@@ -66,6 +69,9 @@ func (n Node) Check(ctx context.Context) []Result {
 	checks := []check{
 		{"kernel", kernel}, {"mounts", n.mounts}, {"MTU", n.mtu}, {"forwarding", n.forwarding}, {"packet filter", n.packetFilter},
 		{"other CNI", n.otherCNI}, {"prefixes", n.prefixes}, {"ports", n.ports}, {"processes", processes},
+	}
+	if n.Tunnel {
+		checks = append(checks, check{"tunnel", n.tunnel})
 	}
 	if n.Encryption {
 		checks = append(checks, check{"WireGuard", wireGuard})

@@ -52,7 +52,7 @@ func TestTunnel(t *testing.T) {
 	for outer, underlay := range []string{"ipv4", "ipv6"} {
 		t.Run(underlay, func(t *testing.T) {
 			env := testutils.Kernel(t, append(slices.Clone(tools), testutils.Tool("ethtool"), testutils.Tool("nstat"), testutils.Tool("setpriv"))...)
-			p := tunnelPair{startPair(t, env, "--routing=vxlan", "--tunnel-underlay="+underlay, "--masquerade=nftables", "--service-cidrs="+serviceRanges), lab.NodeSpecs(2), outer}
+			p := tunnelPair{startPair(t, env, "--routing=vxlan", "--tunnel-underlay="+underlay, "--masquerade=nftables", "--accept-forward", "--service-cidrs="+serviceRanges), lab.NodeSpecs(2), outer}
 			p.n1.Write("policy.yaml", policyOf("a", "ingress: [{fromEndpoints: [{matchLabels: {pod: b}}]}, {fromEntities: [remote-node]}, {fromCIDR: [198.19.0.254/32, 'fd00:198:19::254/128']}]"))
 			p.InForce(1)
 			step := func(name string, run func(*testing.T)) {
@@ -61,8 +61,10 @@ func TestTunnel(t *testing.T) {
 				}
 			}
 			p.allEndsMeet(t)
+			step("nodes reach host ports behind strict filters", p.nodesReachHostPorts)
 			step("T18 the node makes no fragments", p.noFragmentsAreMade)
 			step("forged packets are dropped", p.forgedPacketsAreDropped)
+			step("a firewall's default lets the tunnel in", p.inputPolicyDrops)
 			step("checksums are right", p.checksumsAreRight)
 			if outer == 0 {
 				step("the outer header follows the node", p.outerHeaderFollowsTheNode)
@@ -542,5 +544,5 @@ func (p tunnelPair) routingIsSwitched(t *testing.T) {
 	}
 	require.NoError(t, p.n1.KillAgent())
 	box.Sh(t, p.n1.Node(), "%s cleanup --keep-data '%s'", p.n1.Record.Agent, strings.Join(p.n1.Record.AgentArgs, "' '"))
-	require.NotRegexp(t, "weir|lookup 87", traces())
+	require.NotRegexp(t, "weir|lookup 87|fwmark", traces())
 }

@@ -28,7 +28,7 @@ func TestTheImageDrivesPodsUnderRunc(t *testing.T) {
 	var settings struct{ Data map[string]string }
 	box.Manifest(t, "ConfigMap", "weir", &settings)
 	m.sh("mkdir -p settings/objects; ln -sf /usr/lib/cni/portmap /opt/cni/bin/; sysctl -w net.ipv4.ip_forward=0")
-	m.write("settings/weir.yaml", strings.NewReplacer("in-cluster: true", "source-dir: /etc/weir/objects", "ipam: kubernetes", "", "identity-store: crd", "").Replace(settings.Data["weir.yaml"]))
+	m.write("settings/weir.yaml", strings.NewReplacer("in-cluster: true", "source-dir: /etc/weir/objects", "ipam: kubernetes", "", "identity-store: crd", "", "routing: auto", "routing: vxlan").Replace(settings.Data["weir.yaml"]))
 	m.write("settings/objects/bank.yaml", objects+"---\n"+httpPolicy)
 	const files = "find /run/weir /var/lib/weir /etc/cni/net.d /opt/cni/bin | sort"
 	clean := m.state() + m.sh(files)

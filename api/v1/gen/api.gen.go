@@ -1717,7 +1717,10 @@ type Status struct {
 	OpenDenials int `json:"openDenials,omitempty,omitzero"`
 
 	// Ready The agent takes CNI requests.
-	Ready   bool      `json:"ready"`
+	Ready bool `json:"ready"`
+
+	// Routing How pods reach other nodes: native or vxlan. Absent on a single node and in chained mode.
+	Routing string    `json:"routing,omitempty,omitzero"`
 	Started time.Time `json:"started,omitempty,omitzero"`
 
 	// Summary One sentence for people.

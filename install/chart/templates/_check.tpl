@@ -40,7 +40,7 @@ Each part below prints one line for each problem.
   {{- $encrypts := has $s.encryption (list "wireguard" "migrate") }}
   {{- $_ := set $c "on" (dict
     "encryption" $encrypts
-    "tunnel" (or $encrypts (eq $s.routing "vxlan"))
+    "tunnel" (or $encrypts (has $s.routing (list "vxlan" "auto")))
     "egress" (get $s "enable-egress-gateway")
     "etcd" (eq (get $s "identity-store") "etcd")
     "kubernetes" (or (get $s "in-cluster") (ne $s.kubeconfig ""))
@@ -169,8 +169,8 @@ Each part below prints one line for each problem.
   (list "history-otlp-url needs history-days above 0" (get $s "history-otlp-url") (get $s "history-days"))
   (list "hubble-listen-address needs hubble-tls-dir, which relay.enabled sets" (get $s "hubble-listen-address") (get $s "hubble-tls-dir"))
   (list "identity-store=etcd needs etcd-endpoints" $on.etcd (get $s "etcd-endpoints"))
-  (list "ipam, identity-store=crd and k8s-api-server need in-cluster or kubeconfig"
-    (or (ne $s.ipam "pool") (eq (get $s "identity-store") "crd") (get $s "k8s-api-server")) $on.kubernetes)
+  (list "ipam, routing=auto, identity-store=crd and k8s-api-server need in-cluster or kubeconfig"
+    (or (ne $s.ipam "pool") (eq $s.routing "auto") (eq (get $s "identity-store") "crd") (get $s "k8s-api-server")) $on.kubernetes)
   (list "ipv6-pool needs an mtu of at least 1280" (and (get $s "ipv6-pool") $s.mtu) (ge $s.mtu 1280.0))
   (list "kubeconfig needs in-cluster=false" $s.kubeconfig (not (get $s "in-cluster")))
   (list "lb-forwarding=direct needs kube-proxy-replacement=full, which kubeProxy=false sets"

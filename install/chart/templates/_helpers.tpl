@@ -218,7 +218,7 @@ and Argo CD also runs it when an Application is deleted without its resources.
 {{- $settings := dict
   "in-cluster" true
   "ipam" (.Values.ipam | default "kubernetes")
-  "routing" (.Values.routing | default "native")
+  "routing" (include "weir.routing" .)
   "health-addr" (print "127.0.0.1:" (include "weir.probePort" .))
   "masquerade" (ternary "nftables" "off" .Values.masquerade)
   "service-cidrs" .Values.serviceCIDRs
@@ -292,7 +292,7 @@ and Argo CD also runs it when an Application is deleted without its resources.
 {{- if and $installed (not $wasChained) }}
 {{- fail "Weir is this cluster's network, so there is no plugin to follow; uninstall it before you turn chained mode on" }}
 {{- end }}
-{{- if or (not .Values.kubeProxy) (ne $settings.ipam "kubernetes") (ne $settings.routing "native") }}
+{{- if or (not .Values.kubeProxy) (ne $settings.ipam "kubernetes") (eq (toString .Values.routing) "vxlan") }}
 {{- fail "in chained mode, kube-proxy and the other plugin keep their work; leave kubeProxy, ipam and routing at their defaults" }}
 {{- end }}
 {{- $settings = omit $settings "ipam" "routing" "masquerade" "node-probe" "cni-exclusive" "cni-portmap" }}
@@ -303,6 +303,9 @@ and Argo CD also runs it when an Application is deleted without its resources.
 {{- end }}
 {{- range $key, $value := $given }}{{ $_ := set $settings $key $value }}{{ end }}
 {{- $value := ternary "agent.settings.encryption" "encryption" (hasKey .Values.agent.settings "encryption") }}
+{{- if eq (get $installed "routing") "auto" }}
+{{- $_ := set $installed "routing" (lookup "v1" "ConfigMap" .Release.Namespace "weir-routing" | dig "data" "routing" "") }}
+{{- end }}
 {{- include "weir.checkEncryption" (dict "value" $value "settings" $settings "installed" $installed) }}
 {{- toYaml $settings }}
 {{- end }}

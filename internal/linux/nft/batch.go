@@ -127,6 +127,11 @@ func (b *Batch) Delete(c *nftables.Chain, handle uint64) {
 	b.err = errors.Join(b.err, b.DelRule(&nftables.Rule{Table: c.Table, Chain: c, Handle: handle}))
 }
 
+func matchesUDP(e expr.Any) bool {
+	m, ok := e.(*expr.Match)
+	return ok && m.Name == "udp"
+}
+
 func (b *Batch) rule(place netlink.HeaderFlags, neighbour uint64, c *nftables.Chain, comment string, parts []Exprs) {
 	rule := netlink.NewAttributeEncoder()
 	rule.String(unix.NFTA_RULE_TABLE, c.Table.Name)
@@ -140,6 +145,13 @@ func (b *Batch) rule(place netlink.HeaderFlags, neighbour uint64, c *nftables.Ch
 		}
 		return nil
 	})
+	if slices.ContainsFunc(slices.Concat(parts...), matchesUDP) { // the extension refuses a rule that does not name its protocol
+		rule.Nested(unix.NFTA_RULE_COMPAT, func(compat *netlink.AttributeEncoder) error {
+			compat.Bytes(unix.NFTA_RULE_COMPAT_PROTO, binary.BigEndian.AppendUint32(nil, unix.IPPROTO_UDP))
+			compat.Uint32(unix.NFTA_RULE_COMPAT_FLAGS, 0)
+			return nil
+		})
+	}
 	if comment != "" {
 		rule.Bytes(unix.NFTA_RULE_USERDATA, userdata.AppendString(nil, userdata.TypeComment, comment))
 	}

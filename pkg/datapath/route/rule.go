@@ -12,32 +12,49 @@ import (
 	"github.com/weirnet/weir/internal/linux/nldump"
 )
 
-// rulePriority is after the table local (0) and before main (32766).
-const rulePriority = 87
+// The priorities are after the table local (0) and before main (32766).
+const (
+	markPriority = 86
+	rulePriority = 87
+)
 
-// SetRules makes packets from the sources look into the table first, and removes Weir's other
-// rules. It reports whether a rule was missing.
+// MainMark makes a packet from the sources of SetRules skip the table. It fills all bits that Weir uses in a mark.
+const MainMark = 0x0f000000
+
+// sourceRule is a routing rule of SetRules.
+type sourceRule struct {
+	priority int
+	source   netip.Prefix
+	table    int
+}
+
+// SetRules makes packets from the sources look into the table first, unless they have MainMark. It removes
+// Weir's other rules, and reports whether a rule was missing.
 func (t Table) SetRules(sources []netip.Prefix) (added bool, err error) {
-	missing := slices.Clone(sources)
+	var missing []sourceRule
+	for _, p := range sources {
+		missing = append(missing, sourceRule{markPriority, p, unix.RT_TABLE_MAIN}, sourceRule{rulePriority, p, int(t)})
+	}
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
 		rules, failed := nldump.Rules(family)
 		if failed != nil && !errors.Is(failed, unix.EAFNOSUPPORT) { // a kernel without IPv6
 			return false, fmt.Errorf("list the routing rules: %w", failed)
 		}
 		for _, r := range rules {
-			if r.Priority != rulePriority { // encryption has a rule of its own
+			if r.Protocol != uint8(protocol) || (r.Priority != markPriority && r.Priority != rulePriority) { // encryption has a rule of its own
 				continue
 			}
 			p, _ := prefixOf(r.Src)
-			if i := slices.Index(missing, p); r.Protocol == uint8(protocol) && r.Table == int(t) && i >= 0 {
+			found := sourceRule{r.Priority, p, r.Table}
+			if i := slices.Index(missing, found); i >= 0 {
 				missing = slices.Delete(missing, i, i+1)
-			} else if r.Protocol == uint8(protocol) {
-				err = errors.Join(err, netlink.RuleDel(Table(r.Table).rule(p)))
+			} else {
+				err = errors.Join(err, netlink.RuleDel(found.inKernel()))
 			}
 		}
 	}
-	for _, p := range missing {
-		err = errors.Join(err, netlink.RuleAdd(t.rule(p)))
+	for _, r := range missing {
+		err = errors.Join(err, netlink.RuleAdd(r.inKernel()))
 	}
 	if err != nil {
 		return false, fmt.Errorf("set the routing rules for table %d: %w", t, err)
@@ -45,9 +62,13 @@ func (t Table) SetRules(sources []netip.Prefix) (added bool, err error) {
 	return len(missing) > 0, nil
 }
 
-func (t Table) rule(source netip.Prefix) *netlink.Rule {
+func (s sourceRule) inKernel() *netlink.Rule {
 	r := netlink.NewRule()
-	r.Src, r.Table, r.Priority, r.Protocol = netOf(source), int(t), rulePriority, uint8(protocol)
+	r.Src, r.Table, r.Priority, r.Protocol = netOf(s.source), s.table, s.priority, uint8(protocol)
+	if s.priority == markPriority {
+		r.Mark = MainMark
+		r.Mask = new(uint32(MainMark))
+	}
 	return r
 }
 

@@ -150,14 +150,42 @@ func (e OtherDeviceError) Error() string {
 	return fmt.Sprintf("the VXLAN device %s has the UDP port %d; %s", e.name, e.port, freeThePort)
 }
 
-// explain names the owner of the port if that is the cause of an error.
+// OtherDevice looks for a VXLAN device of another program that has a port.
+func OtherDevice(port int) (_ OtherDeviceError, found bool) {
+	links, _ := nldump.Links()
+	for _, l := range links {
+		if v, ok := l.(*netlink.Vxlan); ok && v.Port == port && v.Name != Name {
+			return OtherDeviceError{v.Name, port}, true
+		}
+	}
+	return OtherDeviceError{}, false
+}
+
+// OfPlugin reports whether the device is that of flannel or Cilium, which leave it behind when they are uninstalled.
+func (e OtherDeviceError) OfPlugin() bool {
+	return slices.Contains([]string{"flannel.1", "flannel-v6.1", "cilium_vxlan"}, e.name)
+}
+
+// Remove deletes the device with its routes.
+func (e OtherDeviceError) Remove() error {
+	l, err := netlink.LinkByName(e.name)
+	if err != nil {
+		return err
+	}
+	return netlink.LinkDel(l)
+}
+
+// ErrNoVXLAN says that the kernel cannot make the device.
+var ErrNoVXLAN = errors.New("the kernel has no VXLAN; install and load its module vxlan, or give all nodes routing=native")
+
+// explain names the owner of the port or the missing module, if that is the cause of an error.
 func explain(action string, port int, err error) error {
+	if errors.Is(err, unix.EOPNOTSUPP) {
+		return ErrNoVXLAN
+	}
 	if errors.Is(err, unix.EEXIST) || errors.Is(err, unix.EADDRINUSE) {
-		links, _ := nldump.Links()
-		for _, l := range links {
-			if v, ok := l.(*netlink.Vxlan); ok && v.Port == port && v.Name != Name {
-				return OtherDeviceError{v.Name, port}
-			}
+		if other, found := OtherDevice(port); found {
+			return other
 		}
 	}
 	if errors.Is(err, unix.EADDRINUSE) {

@@ -1,0 +1,50 @@
+package filter
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/pkg/testutils"
+)
+
+func TestTheRuleForTheTunnelStandsBetweenTheAdministratorsRulesAndTheDefault(t *testing.T) {
+	const own, reject = "-A INPUT -i eth9 -j DROP\n", "-A INPUT -j DROP\n"
+	ends := []netip.AddrPort{netip.MustParseAddrPort("192.0.2.1:8472"), netip.MustParseAddrPort("[2001:db8::1]:8472")}
+
+	for _, tool := range backEnds {
+		t.Run(tool, func(t *testing.T) {
+			testutils.Kernel(t, testutils.Tool(tool))
+			ours := `-A INPUT -d 192.0.2.1/32 -p udp -m udp --dport 8472 -m comment --comment "weir:tunnel 192.0.2.1:8472" -j ACCEPT` + "\n"
+			if strings.HasPrefix(tool, "ip6") {
+				ours = `-A INPUT -d 2001:db8::1/128 -p udp -m udp --dport 8472 -m comment --comment "weir:tunnel [2001:db8::1]:8472" -j ACCEPT` + "\n"
+			}
+
+			for name, c := range map[string]struct{ before, after string }{
+				"nothing drops by default": {"-P INPUT ACCEPT\n" + own, "-P INPUT ACCEPT\n" + own},
+				"the policy drops":         {"-P INPUT DROP\n" + own, "-P INPUT DROP\n" + own + ours},
+				"the last rule drops":      {"-P INPUT ACCEPT\n" + own + reject, "-P INPUT ACCEPT\n" + own + ours + reject},
+			} {
+				restore(t, tool, c.before)
+				for range 2 {
+					require.NoError(t, OpenTunnel(t.Context(), ends), name)
+					require.Equal(t, c.after, sh(t, tool+" -S INPUT"), name)
+					restore(t, tool, c.after) // as netfilter-persistent does
+				}
+
+				listed, err := TunnelRules(t.Context())
+				require.NoError(t, err)
+				require.Len(t, listed, strings.Count(c.after, "weir:"), name)
+
+				require.NoError(t, OpenTunnel(t.Context(), nil), name)
+				require.Equal(t, c.before, sh(t, tool+" -S INPUT"), name)
+			}
+
+			restore(t, tool, "-P INPUT DROP\n"+ours+own)
+			require.NoError(t, OpenTunnel(t.Context(), ends))
+			require.Equal(t, "-P INPUT DROP\n"+own+ours, sh(t, tool+" -S INPUT"), "a later rule of the administrator wins too")
+		})
+	}
+}

@@ -1,0 +1,51 @@
+package ruleset
+
+import (
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+
+	"github.com/weirnet/weir/internal/linux/nft"
+	"github.com/weirnet/weir/pkg/datapath/route"
+)
+
+// keepsNodesBesideTunnel reports whether the table has the chain of besideTunnel. That needs conntrack, which must not
+// start for its sake alone. Encryption lets nothing of a pod pass beside the tunnel.
+func (r Rules) keepsNodesBesideTunnel() bool {
+	return r.Tunnel.MTU > 0 && len(r.Plaintext.Pods) == 0 && (r.Masquerade || len(r.KubeProxy.Sources) > 0)
+}
+
+// besideTunnel marks the connections between two nodes that netfilter leads to a local pod, as for a host port.
+// Their requests come beside the tunnel, but the pod's address would route the replies into it. A reverse path filter
+// would then drop the requests, and the other node would drop the replies from a virtual address.
+// It runs after the translation of destinations, and before the egress gateway sets its marks.
+func (b *builder) besideTunnel(r Rules) {
+	const reply = 1
+	originalDestination := map[int]expr.CtKey{32: 20, 128: 22} // NFT_CT_DST_IP and NFT_CT_DST_IP6
+
+	c := b.chain("beside_tunnel", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -95)
+	b.Append(c, "", connectionStatus(statusDNAT|statusSNAT).Is(0, 0, 0, 0), nft.Accept)
+	b.Append(c, "", nft.Meta(expr.MetaKeyIIFNAME).IsName(r.Tunnel.Device), nft.Accept)
+	b.Append(c, "", nft.Meta(expr.MetaKeyMARK).And(hostOrder.PutUint32(markMask)).IsNot(0, 0, 0, 0), nft.Accept)
+
+	mark := append(nft.Meta(expr.MetaKeyMARK),
+		&expr.Bitwise{
+			SourceRegister: 1,
+			DestRegister:   1,
+			Len:            4,
+			Mask:           hostOrder.PutUint32(^uint32(route.MainMark)),
+			Xor:            hostOrder.PutUint32(route.MainMark),
+		},
+		&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: 1})
+	fromPod := nft.Meta(expr.MetaKeyIIFNAME).Is([]byte(r.PodLinks)...)
+	isReply := nft.Exprs{&expr.Ct{Key: expr.CtKeyDIRECTION, Register: 1}}.Is(reply)
+	pools := b.prefixSets("own", r.Pools)
+
+	for _, f := range nft.Families {
+		nodes := b.addressSet("beside", f, r.Tunnel.Nodes)
+		b.Append(c, "", source(f), nodes, mark) // the reverse path filter asks for the route of the reply
+
+		// A call of the gateway address has come through the tunnel.
+		called := nft.Exprs{nft.DirectedCt{Ct: &expr.Ct{Key: originalDestination[f.Bits()], Register: 1}}}
+		b.Append(c, "", fromPod, isReply, destination(f), nodes, called, pools[f].Missing(), mark)
+	}
+}
