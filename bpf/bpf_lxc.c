@@ -17,6 +17,9 @@
 #include <bpf/bpf_endian.h>
 
 #include "lib/config.h"
+#if !defined(CHAINED) && !defined(ROUTER)
+#define KNOWS_CLIENTS 1 /* see clients.h */
+#endif
 #include "lib/bandwidth.h"
 #include "lib/admit.h"
 #include "lib/bypass.h"
@@ -493,6 +496,10 @@ int weir_to_body(struct __sk_buff *skb)
 	struct packet p = {};
 	int ret = -DROP_UNKNOWN_L3;
 
+#ifdef KNOWS_CLIENTS
+	if (unlikely((skb->mark & MARK_MASK) == MARK_FORWARDED) && !is_from_uplink(skb))
+		bpf_tail_call_static(skb, &weir_forwarding, FORWARDING_TO_POD);
+#endif
 	if (!IS_CHAINED)
 		address_frame(skb);
 	open_packet(skb, &p, DIR_INGRESS);

@@ -8,6 +8,7 @@
 
 #include "lib/drop.h"
 #include "lib/endpoint.h"
+#include "lib/labels.h"
 #include "lib/plain.h"
 #include "lib/vxlan.h"
 
@@ -47,25 +48,65 @@ static OUT_OF_LINE int set_outer(struct __sk_buff *skb, const struct tunnel_peer
 	return bpf_skb_set_tunnel_key(skb, &key, sizeof(key), flags) ? -DROP_TUNNEL_DESTINATION : TC_ACT_UNSPEC;
 }
 
+/* Whether a frame may begin a flow, and has the source that a node gives to its forwarded clients. */
+static __always_inline bool may_have_label(struct __sk_buff *skb, const void *frame, const __u8 family)
+{
+	__u32 identity, prefix_identity;
+	__be32 source[4] = {};
+
+	if (!may_begin_flow(skb, frame, family))
+		return false;
+	for (int i = 0; i < address_words(family); i++)
+		source[i] = plain_saddr(frame, family)[i];
+	identify_remote(source, family, ORIGIN_HERE, &identity, &prefix_identity);
+	return is_forwarded_client(prefix_identity);
+}
+
+/* Labels a frame with the client that bpf_nodeport.c has left for it. */
+OUT_OF_LINE int label_own_client(struct __sk_buff *skb)
+{
+	struct lb_addr client = {};
+	struct packet p = {};
+
+	if (!needs_label(skb, &p))
+		return 0;
+	get_client(skb, client.addr);
+	client.family = p.family;
+	return send_label(skb, &client, skb->cb[CB_ANSWERED]);
+}
+
 /* Returns the verdict or a negative drop reason. */
 static __always_inline int encapsulate(struct __sk_buff *skb, const __u8 family)
 {
 	void *frame = reach(skb, 0, plain_l4(family));
 	const struct tunnel_peer *peer;
-	bool bypassed;
+	bool bypassed, of_nodeport, of_netfilter;
 	__u32 vni;
 	int verdict;
 
 	if (frame + plain_l4(family) > frame_end(skb))
 		return -DROP_INVALID_PACKET;
+	if (family == FAMILY_V6 && unlikely(is_announcement(frame)))
+		return finish_announcement(skb);
 	peer = find_peer(plain_daddr(frame, family), family);
 	if (!peer) /* the kernel joins groups on every device */
 		return is_multicast(plain_daddr(frame, family), family) ? TC_ACT_SHOT : -DROP_TUNNEL_DESTINATION;
 	vni = vni_of(plain_saddr(frame, family), family, peer);
 	bypassed = !is_from_stack(frame);
 	address_inner(frame);
-	verdict = bypassed ? send_outer(skb, outer_ecn(frame, family), peer, vni, skb->ifindex) : TC_ACT_UNSPEC;
-	return likely(verdict != TC_ACT_UNSPEC) ? verdict : set_outer(skb, peer, vni);
+	if (bypassed) {
+		verdict = send_outer(skb, outer_ecn(frame, family), peer, vni, skb->ifindex);
+		return likely(verdict != TC_ACT_UNSPEC) ? verdict : set_outer(skb, peer, vni);
+	}
+
+	of_nodeport = (skb->mark & MARK_MASK) == MARK_FORWARDED;
+	of_netfilter = vni == VNI_BY_ADDRESS && may_have_label(skb, frame, family);
+	verdict = set_outer(skb, peer, vni);
+	if (verdict == TC_ACT_UNSPEC && of_nodeport)
+		label_own_client(skb);
+	else if (verdict == TC_ACT_UNSPEC && of_netfilter)
+		bpf_tail_call_static(skb, &weir_forwarding, FORWARDING_TO_TUNNEL);
+	return verdict;
 }
 
 /* Egress hook: all that the node and its pods send through the tunnel. */
@@ -117,8 +158,11 @@ static __always_inline int check_sender(struct __sk_buff *skb, const __u8 family
 	peer = find_peer(plain_saddr(frame, family), family);
 	if (!peer || !is_sent_by(skb, peer, &key))
 		return DROP_TUNNEL_SOURCE;
-	if (key.tunnel_id == VNI_BY_ADDRESS)
+	if (key.tunnel_id == VNI_BY_ADDRESS) {
+		if (may_have_label(skb, frame, family))
+			receive_label(skb, peer);
 		return 0;
+	}
 	store = key.tunnel_id >> VNI_STORE_SHIFT;
 	number = (__u16)key.tunnel_id;
 	if (store > MAX_STORE || (number != VNI_PROVISIONAL && !is_shared_number(number)))

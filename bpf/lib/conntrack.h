@@ -153,7 +153,7 @@ static __always_inline struct ct_entry new_entry(const struct packet *p, const s
 	struct ct_entry e = {};
 
 	e.flags = j->side ? CT_INITIATOR_1 : 0;
-	e.flags |= way_of(p);
+	e.flags |= way_of(p) | client_flag(p);
 #ifdef CHAINED
 	e.flags |= (p->presumed & EVENT_PRESUMED) * (CT_PRESUMED / EVENT_PRESUMED) | p->exempt * CT_EXEMPT;
 #endif
@@ -258,6 +258,7 @@ OUT_OF_LINE int judge_again(struct __sk_buff *skb, struct packet *p, union ct_ke
 #endif
 	p->lb |= (e.flags & CT_SERVICE) / (CT_SERVICE / LB_RECORDED);
 	err = judge_real_ends(skb, p, key, &e, j);
+	e.flags |= client_flag(p);
 	if (err) {
 		bool renew = !p->quoted && !p->reply && e.expires < j->now + TIMEOUT_OTHER / 2;
 

@@ -10,6 +10,7 @@
 #pragma once
 #include <bpf/bpf_endian.h>
 #include "address.h"
+#include "clients.h"
 #include "maps.h"
 #include "purges.h"
 #include "translations.h"
@@ -270,6 +271,8 @@ OUT_OF_LINE int back_up_flow(const union ct_key *key, __u32 family, struct ct_en
 		mark_unprotected(&e->flags, &b, at.kind, refused);
 	if (!refused && (e->flags & CT_SERVICE))
 		back_up_translations((void *)&at, &b, false);
+	else if (!refused && (e->flags & CT_BY_CLIENT))
+		back_up_client((void *)&at, &b);
 	return 0;
 }
 

@@ -2,6 +2,7 @@
 /* From an address to who (identity) and where (prefix identity). */
 #pragma once
 #include "address.h"
+#include "clients.h"
 #include "maps.h"
 #include "parse.h"
 
@@ -19,6 +20,16 @@
 static __always_inline bool is_unknown_pod(__u32 identity)
 {
 	return identity == IDENTITY_UNKNOWN_POD || identity == IDENTITY_UNKNOWN_PEER_POD;
+}
+
+static __always_inline bool is_forwarded_client(__u32 prefix_identity)
+{
+	return (prefix_identity | 1) == IDENTITY_FORWARDED_IPV6;
+}
+
+static __always_inline bool is_world(__u32 identity)
+{
+	return identity == IDENTITY_WORLD_IPV4 || identity == IDENTITY_WORLD_IPV6 || identity >= 1 << 24;
 }
 
 static __always_inline bool is_node(__u32 identity)
@@ -63,9 +74,9 @@ static __always_inline bool is_beyond_cluster(const __be32 *addr, const __u8 fam
 	for (int i = 0; i < address_words(family); i++)
 		whole[i] = addr[i];
 	identify_remote(whole, family, ORIGIN_HERE, &identity, &prefix_identity);
-	if (prefix_identity == IDENTITY_FORWARDED_IPV4 || prefix_identity == IDENTITY_FORWARDED_IPV6)
+	if (is_forwarded_client(prefix_identity))
 		return false;
-	return identity == IDENTITY_WORLD_IPV4 || identity == IDENTITY_WORLD_IPV6 || identity >= 1 << 24;
+	return is_world(identity);
 }
 
 /* For a local pod, without a lookup. Returns false if weir_lxc must be asked. */
@@ -107,6 +118,39 @@ static __always_inline void identify_owner(const __be32 *addr, const struct pack
 	}
 }
 
+/* Gives the end that is a forwarded client the identities of its own address, if that is known. */
+static __always_inline void identify_client(struct packet *p)
+{
+	union { /* the stack has no room for both */
+		struct lb_flow_key flow;
+		struct ipcache_key prefix;
+	} key __attribute__((aligned(8)));
+	const struct ipcache_entry *entry;
+	const struct lb_flow *record;
+	__u32 identity, where = 0;
+	const bool from_client = is_forwarded_client(p->src_prefix_identity);
+
+	client_key(&key.flow, p, from_client);
+	record = find_client(&key.flow);
+	if (!record)
+		return;
+
+	key.prefix = (struct ipcache_key){ .prefixlen = 160, .family = p->family };
+	copy_address(key.prefix.ip6, record->to.addr);
+	entry = bpf_map_lookup_elem(&weir_ipcache, &key.prefix);
+	identity = p->family == FAMILY_V4 ? IDENTITY_WORLD_IPV4 : IDENTITY_WORLD_IPV6;
+	if (entry) {
+		identity = entry->identity;
+		where = entry->prefix_identity;
+	}
+	if (!is_world(identity)) /* the address has gone to a pod or a node since */
+		return;
+
+	*(from_client ? &p->src_identity : &p->dst_identity) = identity;
+	*(from_client ? &p->src_prefix_identity : &p->dst_prefix_identity) = where;
+	p->identified |= IDENTIFIED_CLIENT;
+}
+
 /* Fills in the identities of both ends. */
 OUT_OF_LINE int identify(struct packet *p)
 {
@@ -120,5 +164,9 @@ OUT_OF_LINE int identify(struct packet *p)
 		identify_owner(p->daddr, p, &p->dst_identity, &p->dst_prefix_identity);
 	}
 	p->identified = 1;
+#ifdef KNOWS_CLIENTS
+	if (unlikely(is_forwarded_client(p->src_prefix_identity) || is_forwarded_client(p->dst_prefix_identity)))
+		identify_client(p);
+#endif
 	return 0;
 }

@@ -135,6 +135,8 @@ OUT_OF_LINE int place_flow(struct packet *p, union ct_key *key, struct ct_entry 
 		leg = has_sets(p) ? LEG_CLIENT : LEG_DIRECT;
 	if (leg == LEG_CLIENT && write_row(p, e, j))
 		return -DROP_CT_CREATE;
+	if (leg == LEG_CLIENT && (p->identified & IDENTIFIED_CLIENT))
+		share_client(p, false);
 	if (leg == p->leg)
 		return 0;
 	if (p->leg == LEG_DIRECT) {
@@ -201,6 +203,7 @@ static __always_inline int claim_port(struct packet *p, union ct_key *key, struc
 		forget_flow(key, p->family);
 	}
 	set_leg(p, key, LEG_SERVER);
+	share_client(p, true);
 	return 0;
 }
 

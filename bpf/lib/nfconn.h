@@ -2,7 +2,7 @@
 /* Netfilter's own entry of a connection.
  *
  * The kernel calls these functions unstable, and has them only while nf_conntrack is loaded. So only
- * bpf_outside.c includes this file: if the kernel refuses that object, all other programs still run.
+ * bpf_outside.c and bpf_forwarded.c include this file: if the kernel refuses these, all other programs still run.
  */
 #pragma once
 #include "rewrite.h"
@@ -61,6 +61,7 @@ extern int bpf_ct_change_status(struct nf_conn *ct, __u32 status) __ksym;
 extern void bpf_ct_release(struct nf_conn *ct) __ksym;
 
 /* Bits of the status, from linux/netfilter/nf_conntrack_common.h. */
+#define IPS_SEEN_REPLY    (1 << 1)
 #define IPS_ASSURED       (1 << 2)
 #define IPS_SRC_NAT       (1 << 4)
 #define IPS_DST_NAT       (1 << 5)

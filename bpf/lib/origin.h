@@ -15,6 +15,12 @@ static __always_inline __u8 origin_of(const struct ct_entry *e)
 	return e->flags / CT_OUTSIDE & (ORIGIN_OUTSIDE | FORWARDED_BIT);
 }
 
+/* CT_BY_CLIENT if the packet has IDENTIFIED_CLIENT, else 0. */
+static __always_inline __u32 client_flag(const struct packet *p)
+{
+	return (p->identified & IDENTIFIED_CLIENT) * (CT_BY_CLIENT / IDENTIFIED_CLIENT);
+}
+
 /* CT_FORWARDED if the packet has ORIGIN_FORWARDED, else 0. */
 static __always_inline __u32 forwarded_flag(const struct packet *p)
 {

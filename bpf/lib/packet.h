@@ -28,7 +28,7 @@ struct packet {
 	__u16 owner;  /* endpoint whose program runs */
 	__u32 owner_identity;
 
-	__u8 identified; /* the four identities are filled in */
+	__u8 identified; /* the four identities are filled in; it may have IDENTIFIED_CLIENT */
 	__u8 reply;      /* the packet goes from the responder to the initiator */
 	__u8 stack;      /* CT_STACK if it passes the node's stack, else 0 */
 	__u8 lb;         /* LB_* */
@@ -56,6 +56,8 @@ struct packet {
 	__u32 rule;
 	__u32 revision;
 } __attribute__((aligned(8))); /* for has_address */
+
+#define IDENTIFIED_CLIENT 2 /* those of a forwarded client are the identities of its own address */
 
 #define L7_FROM_PROXY (1u << 0) /* the proxy sent it */
 #define L7_STALE      (1u << 1) /* its flow must be judged again, whatever its revisions are */

@@ -172,6 +172,7 @@ struct ct_entry {
 #define CT_OUTSIDE       (1u << 11) /* the initiator is no local pod, and its packets came here by a device */
 #define FLOW_UNPROTECTED (1u << 12) /* also of a nat_flow: a TCP connection that got no backup; see backup.h */
 #define CT_FORWARDED     (1u << 13) /* a packet of the initiator had ORIGIN_FORWARDED */
+#define CT_BY_CLIENT     (1u << 14) /* it was judged by the address in a record of clients.h */
 
 /* struct ct_entry of layout 1; programs of agents of then go by a table of these. */
 struct ct_entry_1 {
@@ -260,6 +261,7 @@ enum lb_kind {
 	LB_REVERSE = 1,  /* client and backend to the frontend */
 	LB_AFFINITY = 2, /* client with port 0 and frontend to the backend */
 	LB_CALLED = 16,  /* client with port 0 and backend to a frontend, without a backup; see called.h */
+	LB_CLIENT = 17,  /* forwarded client and backend to the client's own address; see clients.h */
 };
 
 struct lb_flow_key {
@@ -270,7 +272,7 @@ struct lb_flow_key {
 
 struct lb_flow {
 	struct lb_addr to;
-	__u32 used; /* of LB_AFFINITY: seconds of CLOCK_MONOTONIC at the last new flow; else the other port of tuples.h, or 0 */
+	__u32 used; /* of LB_AFFINITY: seconds of CLOCK_MONOTONIC at the last new flow; of LB_CLIENT: its label; else the other port of tuples.h, or 0 */
 };
 
 /* weir_sockpeers: LRU_HASH, by the cookie of a socket that is connected to a frontend. */

@@ -11,6 +11,7 @@ import (
 const (
 	weirDaemonSet = `{apiVersion: apps/v1, kind: DaemonSet, metadata: {name: weir, namespace: kube-system},
   spec: {template: {metadata: {labels: {app.kubernetes.io/name: weir}}, spec: {hostNetwork: true}}}}`
+	nativeRouting     = `{apiVersion: v1, kind: ConfigMap, metadata: {name: weir, namespace: kube-system}, data: {weir.yaml: "routing: native"}}`
 	dnsCacheDaemonSet = `{apiVersion: apps/v1, kind: DaemonSet, metadata: {name: cache, namespace: kube-system},
   spec: {template: {spec: {hostNetwork: true, containers: [{name: c, args: [-localip, 169.254.25.10, -conf, Corefile]}]}}}}`
 	clusterDNS = `{apiVersion: v1, kind: Pod, metadata: {name: coredns, namespace: kube-system, labels: {k8s-app: kube-dns}}}
@@ -41,15 +42,18 @@ func TestTheAddressesOfAServiceChangeAVerdictOnlyIfTheInputInstallsWeir(t *testi
 	require.NotContains(t, out, dependsOnPlugin)
 }
 
-func TestARuleByClientAddressIsDoubtedUnlessTheServiceKeepsIt(t *testing.T) {
+func TestARuleByClientAddressIsDoubtedOnlyWithoutTheTunnel(t *testing.T) {
 	inRepository(t, "pods.yaml", webAndDB, "service.yaml", publicDB, "policy.yaml", dbPolicy("ingress: [{from: [{ipBlock: {cidr: 198.51.100.0/24}}]}]"))
 	const question = "explain 198.51.100.7 svc:db:80"
 
-	policySays(t, question, exitOK, dependsOnPlugin, "externalTrafficPolicy: Local")
-	policySays(t, "lint .", exitOK, "WL308", "Service default/db", dependsOnPlugin)
-
 	write(t, "weir.yaml", weirDaemonSet)
-	policySays(t, question, exitNo, "unknown", "externalTrafficPolicy: Local")
+	require.NotContains(t, policySays(t, question, exitOK)+policySays(t, "lint .", exitOK), "externalTrafficPolicy")
+
+	for _, setting := range []string{"routing: native", "chained: true"} {
+		write(t, "settings.yaml", strings.Replace(nativeRouting, "routing: native", setting, 1))
+		policySays(t, question, exitNo, "unknown", "externalTrafficPolicy: Local")
+		policySays(t, "lint .", exitOK, "WL308", "Service default/db")
+	}
 
 	write(t, "service.yaml", strings.Replace(publicDB, "type:", "externalTrafficPolicy: Local, type:", 1))
 	require.NotContains(t, policySays(t, question, exitOK)+policySays(t, "lint .", exitOK), "externalTrafficPolicy")
@@ -123,6 +127,9 @@ func TestADiffShowsTheClientsThatATrafficPolicyCuts(t *testing.T) {
 	inWeirCluster(t, "db.yaml", office)
 	write(t, "old/db.yaml", office)
 	write(t, "old/service.yaml", localDB)
+	policySays(t, "diff old new", exitOK)
+
+	write(t, "new/settings.yaml", nativeRouting)
 	policySays(t, "diff old new", exitNo, "198.51.100.0/24 -> svc:default/db:80/TCP", "allow becomes deny")
 }
 

@@ -30,6 +30,13 @@ func (t Table) Each(addr netip.Addr, fn func(key *[40]byte, value *[56]byte)) er
 	return t.m.each(visit)
 }
 
+// Find returns the value of an entry's backup. It returns false if there is none, or it cannot be read.
+func (t Table) Find(padded [40]byte) (value [56]byte, found bool) {
+	var b backup
+	found = t.m.hash != nil && t.m.hash.Lookup(&key{padded, t.kind}, &b) == nil
+	return b.Value, found
+}
+
 // Delete deletes the backup of an entry, if it has one.
 func (t Table) Delete(padded [40]byte) error { return t.m.delete(&key{padded, t.kind}) }
 

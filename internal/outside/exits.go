@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/internal/outside/exitmap"
+	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/datapath/sysctl"
 	"github.com/weirnet/weir/pkg/health"
@@ -36,8 +37,8 @@ type Exits struct {
 	Loader *loader.Loader
 	Flows  []*ctmap.Map // of both families
 
-	programs  []exitmap.Program // by slot; nil: not loaded
-	refusal   error             // of the last load
+	programs  []bpf.Program // by slot; nil: not loaded
+	refusal   error         // of the last load
 	refusedAt time.Time
 	inForce   exitmap.Config // as last written
 

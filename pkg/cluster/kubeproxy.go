@@ -32,6 +32,7 @@ func (c *Cluster) kubeProxyRules() ruleset.KubeProxy {
 		return k
 	}
 
+	k.KnownClients = c.cfg.Tunnel.On
 	k.Pods = slices.Clone(c.cfg.Pools)
 	for _, p := range paths(c.nodes) {
 		if p.OfPods() {

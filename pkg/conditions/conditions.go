@@ -83,9 +83,10 @@ type Conditions struct {
 	AuditIsMeant bool                    // an audited endpoint gets no warning
 
 	// SharedServices returns the Services whose clients other nodes may forward, and HostPolicy the
-	// enforced policy of this node, or nil. Both are set, or neither.
+	// enforced policy of this node, or nil. KnowsClients reports whether the policies of pods see their addresses. All are set, or none.
 	SharedServices func() []loadbalancer.Service
 	HostPolicy     func() *policy.SelectorPolicy
+	KnowsClients   func() bool
 	KubeProxy      bool                    // its clients count as forwarded too
 	OutdatedProxy  func() []health.Warning // about rules that the running proxy does not know
 

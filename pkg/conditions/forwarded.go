@@ -23,6 +23,7 @@ func (c *Conditions) forwardedClients() (out []health.Warning) {
 		return nil
 	}
 
+	known := c.KnowsClients()
 	for _, s := range c.SharedServices() {
 		if s.Exposure == nil || s.Exposure.LocalOnly {
 			continue
@@ -35,7 +36,10 @@ func (c *Conditions) forwardedClients() (out []health.Warning) {
 			} else if c.KubeProxy { // towards a node, kube-proxy's own masquerading stays
 				backends = slices.DeleteFunc(f.Backends.Used(), func(b netip.AddrPort) bool { return c.Endpoints.ByAddr(b.Addr()) == nil })
 			}
-			return slices.ContainsFunc(backends, func(b netip.AddrPort) bool { return c.needsClientAddress(b, f.Proto) })
+			return slices.ContainsFunc(backends, func(b netip.AddrPort) bool {
+				seesClient := known && f.Proto != types.ProtoSCTP && c.Endpoints.ByAddr(b.Addr()) != nil
+				return !seesClient && c.needsClientAddress(b, f.Proto)
+			})
 		}
 
 		if slices.ContainsFunc(s.Frontends, cuts) {

@@ -19,6 +19,8 @@ type Frontends struct {
 	Full      bool // Weir does; otherwise kube-proxy and portmap serve all but the calls of pods to Services
 	KubeProxy bool // the clients that it masquerades become forwarded clients
 	Chained   bool // another plugin chooses the addresses for masquerading
+	// KnowsClients reports whether the policies of pods see the own addresses of forwarded clients. It may be nil.
+	KnowsClients func() bool
 	// Balances reports whether this node's programs translate a frontend.
 	Balances func(workload.Frontend) bool
 	// HandsOver reports whether a frontend has direct forwarding, and whether all nodes share a link with this one. It may be nil.

@@ -8,10 +8,12 @@ import (
 	"github.com/weirnet/weir/internal/identity/peerkind"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/ipcache"
+	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/loadbalancer"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/target"
+	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
@@ -244,14 +246,14 @@ func (w way) sources() []target.End {
 	case direct:
 		return append(w.forwarded(), client)
 	case mode.Full && !w.endsAtEntry():
-		return w.forwarded()
+		return w.knownOrForwarded()
 	case mode.Full:
 	case w.startsAtEntry() && !fromPod:
 		return w.asNode(w.entry, false)
 	case w.isExposed() && !w.service.Exposure.LocalOnly, client.Addr == w.backend.Addr:
 		staysOnNode := mode.Chained && fromPod && w.startsAtEntry() && w.endsAtEntry() // the programs know its sender
 		if mode.KubeProxy && !staysOnNode && w.kind != loadbalancer.HostPort && hasOwnNetwork(w.backend) {
-			return w.forwarded()
+			return w.knownOrForwarded()
 		}
 		return w.asNode(w.entry, w.endsAtEntry())
 	case mode.Chained && fromPod && (!w.startsAtEntry() || w.kind == loadbalancer.HostPort):
@@ -259,6 +261,16 @@ func (w way) sources() []target.End {
 		return append(w.asNode(node, node == w.nodeOf(w.backend)), client)
 	}
 	return []target.End{client}
+}
+
+// knownOrForwarded returns the source that policy sees of a client whose address the entry node replaces.
+func (w way) knownOrForwarded() []target.End {
+	client, knows := w.asked.From, w.Frontends.KnowsClients
+	isOutside := client.Labels.HasWorld() && !client.Labels.HasReserved(labels.NameKubeAPIServer)
+	if isOutside && w.Proto != types.ProtoSCTP && hasOwnNetwork(w.backend) && knows != nil && knows() {
+		return []target.End{client}
+	}
+	return w.forwarded()
 }
 
 func (w way) forwarded() []target.End {

@@ -16,7 +16,7 @@ import (
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
-// The real kube-proxy runs on n1. Nodes and Services are in the API server, pods and policies in the folder.
+// The real kube-proxy runs on n1, and with the tunnel also on n2. Nodes and Services are in the API server, pods and policies in the folder.
 func TestOutsideClientsOfKubeProxy(t *testing.T) {
 	env := testutils.Kernel(t, slices.Concat(apiserver.Needs("kube-proxy", "iptables"), tools, []testutils.Need{testutils.Tool("ping")})...)
 	k := &kubeSite{site: startSite(t, env, "native", "--kube-proxy-replacement=pods", "--socket-lb=false", "--announce-table=179")}
@@ -34,10 +34,22 @@ func TestOutsideClientsOfKubeProxy(t *testing.T) {
 		k.site.await(k.allKinds(k.client), k.far, forwarded)
 		k.noLoopBesideKubeProxy()
 	})
-	run("a client gains no right at a pod of another node", func() { k.clientIsWorld(k.far) })
-	run("nor at a pod of this node", func() { k.clientIsWorld(k.near) })
+	run("a client gains no right at a pod of another node", func() { k.clientIsWorld(k.far); k.addressIsHidden(k.far) })
+	run("nor at a pod of this node", func() { k.clientIsWorld(k.near); k.addressIsHidden(k.near) })
+
+	second := apiserver.Run(t, k.api.KubeProxy(string(k.n2.ns), "n2", apiserver.NFTables), filepath.Join(t.TempDir(), "kube-proxy.log"))
+	defer second.Kill()
 	k.restartAll("--routing=vxlan")
 	run("nor through the tunnel", func() { k.clientIsWorld(k.far) })
+	run("with the tunnel, rules by address see the client on any node", func() {
+		k.enforce("ingress: [{fromEntities: [world]}]")
+		k.until("the second kube-proxy has the Service", func() bool {
+			return !slices.ContainsFunc(ways(k.client, k.n2.addrs, nodePort), func(w way) bool { _, err := w.ask("hello", silence); return err != nil })
+		})
+		k.rulesByAddress(k.far)
+	})
+	run("a source port takes no verdict to its next client", k.reusedSourcePort)
+	run("nodes and the API server get no rights that way", func() { k.noLentRights(k.far) })
 	run("announcements follow the API server, and stay without it", k.announcements)
 }
 
@@ -122,10 +134,15 @@ func (k *kubeSite) clientIsWorld(backend end) {
 			require.Equal(k, backend.name, k.ask(w).name, "%s still admits the node itself", rules)
 		}
 	}
+}
 
+// addressIsHidden requires that a block neither admits the client by the address that it gets, nor goes without a warning.
+func (k *kubeSite) addressIsHidden(backend end) {
 	k.node.Write("policy.yaml", `{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: p, namespace: x}, spec: {podSelector: {},
   ingress: [{from: [{ipBlock: {cidr: 10.0.0.0/8}}, {ipBlock: {cidr: 198.18.0.0/15}}, {ipBlock: {cidr: "fd00::/8"}}]}]}}`)
 	k.InForce(1)
 	k.unanswered(k.allKinds(k.client))
-	k.until("status names the Service", func() bool { return strings.Contains(status(), "forwarded-clients") })
+	k.until("status names the Service", func() bool {
+		return strings.Contains(k.weir(slices.Index([]string{"n1", "n2"}, backend.node), "status"), "forwarded-clients")
+	})
 }

@@ -39,7 +39,15 @@ func TestOutsideClientsWithNativeRouting(t *testing.T) {
 }
 
 func TestOutsideClientsWithTheTunnel(t *testing.T) {
-	startSite(t, testutils.Kernel(t, tools...), "vxlan").check("")
+	s := startSite(t, testutils.Kernel(t, tools...), "vxlan")
+	t.Run("rules by address see forwarded clients", func(t *testing.T) {
+		s.T = t
+		s.service("", s.far)
+		s.rulesByAddress(s.far)
+		s.httpRulesByAddress(s.far, func(port int) { s.serviceWith("", port, backend{end: s.far}) })
+	})
+	s.T = t
+	s.check("")
 }
 
 // check runs the checks whose names match a pattern.

@@ -23,6 +23,7 @@ const (
 	reverse  backupmap.Kind = 1
 	affinity backupmap.Kind = 2
 	adopted  backupmap.Kind = 3
+	client   backupmap.Kind = 17
 )
 
 // The layout of struct lb_addr, which begins with the address.

@@ -1,6 +1,7 @@
 package openconns
 
 import (
+	"cmp"
 	"errors"
 	"net/netip"
 	"time"
@@ -128,6 +129,10 @@ func (l *Lister) groups(calls Calls) (map[group]uint32, error) {
 		g := groupOf(actual)
 		g.named = identity.NumericIdentity(f.Named)
 		g.outside, g.forwarded = f.Outside, f.Forwarded
+		if f.ByClient {
+			client, _ := l.services().Client(seen)
+			g.client = cmp.Or(client, g.client)
+		}
 		g.proxied = f.Leg == ctmap.Client
 		g.service = f.Service || actual != seen
 		g.presumed = f.Presumed && actual == seen

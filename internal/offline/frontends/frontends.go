@@ -59,9 +59,9 @@ func Route(f *standin.Frontend) string {
 	return target.ServicePrefix + f.Service + ":" + target.Port{Number: f.Addr.Port(), Proto: f.Proto}.String()
 }
 
-// HidesClients reports whether a node may replace the address of a Service's outside clients.
-func HidesClients(s *workload.Service) bool {
-	return s != nil && s.Exposure != nil && !s.Exposure.LocalOnly && s.Exposure.ForwardingMode != "dsr"
+// HidesClients reports whether policies may lack the addresses of a Service's outside clients.
+func HidesClients(setup standin.Setup, s *workload.Service) bool {
+	return setup.NoTunnel && s != nil && s.Exposure != nil && !s.Exposure.LocalOnly && s.Exposure.ForwardingMode != "dsr"
 }
 
 // NeedsClientAddress reports whether a backend admits an outside client, but not after a node has replaced its address.

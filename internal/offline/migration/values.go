@@ -205,7 +205,7 @@ func (c *checker) deriveRouting(replacesKubeProxy bool) {
 	case !direct && !c.usesDSR:
 	case !native || !replacesKubeProxy:
 		c.add(Step, "direct server return",
-			"with the tunnel, encryption or kube-proxy, forwarded clients lose their address, which fromCIDR needs; "+
+			"with the tunnel, encryption or kube-proxy, backends do not see the addresses of forwarded clients, and fromCIDR does only with the tunnel; "+
 				"set externalTrafficPolicy to Local where it matters")
 	default:
 		c.Unseen = append(c.Unseen, "whether all nodes share a link, without which forwarded clients lose their address")

@@ -101,34 +101,10 @@ func (m *Maps) SetConfig(c Config) (changed bool, _ error) {
 	return true, nil
 }
 
-// Program is a loaded program.
-type Program interface {
-	ID() uint32
-	Handle() *ebpf.Program
-}
-
 // SetPrograms fills the first slots and empties the others. It reports whether they differed.
-func (m *Maps) SetPrograms(programs []Program) (changed bool, _ error) {
-	for slot := range uint32(slots) {
-		var held, wanted uint32
-		if int(slot) < len(programs) {
-			wanted = programs[slot].ID()
-		}
-
-		err := m.programs.Lookup(slot, &held)
-		switch {
-		case err != nil && !errors.Is(err, ebpf.ErrKeyNotExist):
-		case held == wanted:
-			continue
-		case wanted == 0:
-			err = m.programs.Delete(slot)
-		default:
-			err = m.programs.Put(slot, programs[slot].Handle())
-		}
-		if err != nil {
-			return changed, fmt.Errorf("write %s: %w", ProgramsName, err)
-		}
-		changed = true
+func (m *Maps) SetPrograms(programs []bpf.Program) (changed bool, err error) {
+	if changed, err = bpf.SetPrograms(m.programs, programs); err != nil {
+		err = fmt.Errorf("write %s: %w", ProgramsName, err)
 	}
-	return changed, nil
+	return changed, err
 }

@@ -26,6 +26,9 @@ type Node struct {
 type Setup struct {
 	Node
 	RunsWeir bool // and no other plugin that enforces policies
+
+	// NoTunnel says that Weir is chained or routes natively, so policies lack the addresses of forwarded clients.
+	NoTunnel bool
 }
 
 // Claim is a Frontend whose backends are not looked up yet.

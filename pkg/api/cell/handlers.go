@@ -80,6 +80,7 @@ type asked struct {
 	Endpoints   *endpointmanager.Manager
 	Attachments *creator.Attachments
 	Balancer    *service.Balancer
+	Clients     *service.Clients
 	Announcer   *announce.Announcer
 	Speaker     *announce.Speaker
 	Counters    *counters.Counters
@@ -133,7 +134,7 @@ func (m asked) peerPodAt(addr netip.Addr) string {
 func (c Config) newHandlers(m asked, explainer why.Explainer, denials *opendenials.Tracker) handlers {
 	pods, predicting := explainer.Pods, explainer
 	predicting.SourceStates = m.Source.Sources
-	predicting.Frontends = &why.Frontends{Full: c.NodePorts, KubeProxy: c.besideKubeProxy(), Chained: c.Chained, HandsOver: m.handsOver,
+	predicting.Frontends = &why.Frontends{Full: c.NodePorts, KubeProxy: c.besideKubeProxy(), Chained: c.Chained, HandsOver: m.handsOver, KnowsClients: m.Clients.Known,
 		Balances: func(f workload.Frontend) bool { _, ok := m.Balancer.BackendsOf(f); return ok }}
 	shown := &endpointapi.Endpoints{Manager: m.Endpoints, Attachments: m.Attachments, Words: m.Maps.Config, Counted: m.Counters, Rule: m.Policies.Rule}
 	leases := api.Leases{PodLeases: m.Leases, AwaitPod: c.podWaiter(m)}
@@ -225,6 +226,7 @@ type looked struct {
 	Tables    *tables.Tables
 	Leases    *ipam.PodLeases
 	Balancer  *service.Balancer
+	Clients   *service.Clients
 	Cluster   *cluster.Cluster
 	Host      *hostpolicy.Enforcer
 }
@@ -262,7 +264,7 @@ func (c Config) newConditions(m looked) *conditions.Conditions {
 		Log: m.Log, Warnings: m.Warnings, Mode: c.Mode, Endpoints: m.Endpoints, Policies: m.Policies, Addresses: m.Addresses, Maps: m.Maps,
 		SourceDir: c.SourceDir, StateDirs: dirs, KubeletPods: pods, Pools: pools, Exhausted: m.Leases.Exhausted, AuditIsMeant: c.Chained,
 		SharedServices: func() []loadbalancer.Service { return c.sharedServices(m) }, HostPolicy: m.hostPolicy, KubeProxy: c.besideKubeProxy(),
-		OutdatedProxy: m.Proxy.OutdatedWarnings,
+		OutdatedProxy: m.Proxy.OutdatedWarnings, KnowsClients: m.Clients.Known,
 	}
 }
 

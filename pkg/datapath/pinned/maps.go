@@ -76,6 +76,8 @@ type Maps struct {
 	Routers   *routermap.Maps
 	Exits     *exitmap.Maps
 
+	Forwarding *nodemap.Forwarding
+
 	// Replaced are the maps that took the place of ones of another layout.
 	Replaced []bpf.Replaced
 	// OnSweep, if set before the first SweepFlows, gets the result for "ipv4" and for "ipv6".
@@ -196,6 +198,10 @@ func (m *Maps) open(root bpf.Root, s Sizes) (err error) {
 		return err
 	}
 	m.closers = append(m.closers, m.Exits)
+	if m.Forwarding, err = nodemap.OpenForwarding(root); err != nil {
+		return err
+	}
+	m.closers = append(m.closers, m.Forwarding)
 	m.purges = map[string]*ebpf.Map{}
 	for _, spec := range purgemap.Specs() {
 		if m.purges[spec.Name], err = bpf.OpenOrCreate(spec, root.Map(spec.Name)); err != nil {
@@ -225,6 +231,7 @@ func (m *Maps) Named() map[string]*ebpf.Map {
 	maps.Copy(all, m.Services.Named())
 	maps.Copy(all, m.Routers.Named())
 	maps.Copy(all, m.Exits.Named())
+	maps.Copy(all, m.Forwarding.Named())
 	maps.Copy(all, m.purges)
 	maps.Copy(all, m.L7().Named())
 	return all

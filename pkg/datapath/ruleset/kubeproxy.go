@@ -14,6 +14,9 @@ import (
 // kubeProxyMark is the default bit by which kube-proxy, in each of its modes, marks a packet for masquerading.
 const kubeProxyMark = 0x4000
 
+// markForwarded has a program record the address of a local backend's client; see bpf/lib/clients.h.
+const markForwarded = 0x0c000000
+
 // These source ports lie between those of bpf/lib/tuples.h and the ephemeral ones. The nodes of a client and
 // of its backend do not see each other's choices, so each has a half.
 const (
@@ -28,6 +31,9 @@ type KubeProxy struct {
 	// There is at most one for each family.
 	Sources []netip.Addr
 	Pods    []netip.Prefix // of all nodes
+
+	// KnownClients lets the policies of local pods see the addresses of these clients, as those behind the tunnel do.
+	KnownClients bool
 
 	// Routed addresses are led to this node by the network. A packet of another host that kube-proxy
 	// has not translated would go back and forth, so it is dropped.
@@ -46,6 +52,20 @@ func (b *builder) forwardedClients(k KubeProxy, podLinks string) {
 	notOwn := nft.Meta(expr.MetaKeyIIF).IsNot(0, 0, 0, 0)
 	unmark := append(nft.Meta(expr.MetaKeyMARK).And(hostOrder.PutUint32(^uint32(kubeProxyMark))),
 		&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: 1})
+
+	if k.KnownClients {
+		toLocalPod := nft.Meta(expr.MetaKeyOIFNAME).Is([]byte(podLinks)...)
+		b.Append(c, "", markedByKubeProxy(), notOwn, toLocalPod, nft.Meta(expr.MetaKeyMARK), nft.Exprs{
+			&expr.Bitwise{
+				SourceRegister: 1,
+				DestRegister:   1,
+				Len:            4,
+				Mask:           hostOrder.PutUint32(^uint32(markMask)),
+				Xor:            hostOrder.PutUint32(markForwarded),
+			},
+			&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: 1},
+		})
+	}
 
 	for _, a := range k.Sources {
 		f := nft.FamilyOf(a)

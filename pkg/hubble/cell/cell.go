@@ -79,11 +79,14 @@ func (c Config) newExporter(flows *ring.Ring, warnings *health.Registry) *export
 	return &export.Exporter{Settings: c.Exports, Flows: flows, Warnings: warnings}
 }
 
-func (c Config) newParser(ids *cache.Cache, repo *repository.Repository, rows *tables.Tables, addresses *ipcache.IPCache, balancer *service.Balancer, e *encryption.Manager, gateways *router.Router) *parser.Parser {
+func (c Config) newParser(ids *cache.Cache, repo *repository.Repository, rows *tables.Tables, addresses *ipcache.IPCache, balancer *service.Balancer, e *encryption.Manager, gateways *router.Router, maps *pinned.Maps) *parser.Parser {
 	p := parser.New(ids, repo, cluster{rows, addresses, balancer})
 	p.UDPIdle = c.UDPIdle
 	p.StandIns = repo.StandIns
 	p.PrefixAt = func(a netip.Addr) netip.Prefix { return addresses.Lookup(a).Prefix }
+	if c.Tunnel {
+		p.ClientOf = clients{addresses, maps}.of
+	}
 	if e.Mode.On() {
 		p.Encryption = e.Between
 	}
@@ -173,12 +176,15 @@ func (c Config) newEvents(flows *ring.Ring, names *parser.Parser, m sources, r r
 			f = names.Flow(e)
 		}
 		m.noteExpiry(&f)
+
+		tracked := f // conntrack does not know the own address of a forwarded client
+		tracked.Source.Addr, tracked.Destination.Addr = e.Source.Addr, e.Destination.Addr
 		switch {
 		case f.Endpoint == 0: // the flows of host policy are in neither table
 		case f.Source.Addr.Is4():
-			open4.Judged(&f)
+			open4.Judged(&tracked)
 		default:
-			open6.Judged(&f)
+			open6.Judged(&tracked)
 		}
 		m.Drops.Observe(&f)
 		r.Recorder.Observe(&f)

@@ -17,6 +17,7 @@ import (
 	"github.com/weirnet/weir/pkg/loadbalancer"
 	"github.com/weirnet/weir/pkg/monitor"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -53,6 +54,9 @@ type Parser struct {
 	StandIns func() *standin.Set
 	// PrefixAt returns the longest prefix of the policies that has an address. It may be nil too.
 	PrefixAt func(netip.Addr) netip.Prefix
+	// ClientOf reports whether from stands for forwarded clients, and returns the client of the connection if the
+	// programs have recorded it. It may be nil too.
+	ClientOf func(protocol types.Proto, from, to netip.AddrPort) (client netip.Addr, forwarded bool)
 	// UDPIdle is the setting udp-idle-timeout; 0: its default.
 	UDPIdle time.Duration
 
@@ -107,6 +111,8 @@ func (p *Parser) Observe(ev endpointmanager.Event) {
 
 // Flow returns an event with its names.
 func (p *Parser) Flow(e monitor.Event) (f flow.Flow) {
+	p.revealClient(e.Protocol, &e.Source, &e.Destination)
+	p.revealClient(e.Protocol, &e.Destination, &e.Source)
 	f = flow.Flow{
 		Time: e.Time, Type: e.Type, Verdict: e.Verdict, Reason: e.Reason, Direction: e.Direction, Endpoint: e.Endpoint,
 		Protocol: e.Protocol, TCPFlags: e.TCPFlags, ICMPType: e.ICMPType, ICMPCode: e.ICMPCode, Length: e.Length, Rule: e.Rule, Lost: e.Lost, Flags: e.Flags, Version: e.Version,

@@ -22,6 +22,7 @@ const (
 	exempt       = 1 << 10
 	outside      = 1 << 11
 	forwarded    = 1 << 13
+	byClient     = 1 << 14
 )
 
 // Flow is one connection, seen from the end that opened it.
@@ -45,6 +46,7 @@ type Flow struct {
 	Presumed         bool // Responder is a frontend that kube-proxy translates
 	Outside          bool // the initiator is neither a local pod nor the node, whose address it may have
 	Forwarded        bool // with Outside: if the initiator's address is any node's, that node has masqueraded a client
+	ByClient         bool // the initiator is a forwarded client that was judged by its own address
 	Stack            bool // the initiator's last packet passed the node's stack
 
 	// Revisions under which the flow was allowed; 0: that end is not a local endpoint.
@@ -142,6 +144,7 @@ func decode[K rawKey](f *Flow, k K, e *entry) {
 	f.SeenReply, f.Established, f.Service = e.Flags&seenReply != 0, e.Flags&established != 0, e.Flags&viaService != 0
 	f.Exempt, f.Presumed, f.Outside = e.Flags&exempt != 0, e.Flags&presumed != 0, e.Flags&outside != 0
 	f.Stack, f.Forwarded = e.Flags&viaStack != 0, e.Flags&forwarded != 0
+	f.ByClient = e.Flags&byClient != 0
 	f.InitiatorClosing, f.ResponderClosing = e.Flags&closingInit != 0, e.Flags&closingResp != 0
 	f.EgressRevision, f.IngressRevision, f.EgressRule, f.IngressRule = e.EgressRevision, e.IngressRevision, e.EgressRule, e.IngressRule
 	f.InitiatorID, f.ResponderID, f.Opened, f.Named = e.Endpoint[0], e.Endpoint[1], e.Opened, e.Named

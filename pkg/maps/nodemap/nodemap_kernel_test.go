@@ -17,6 +17,7 @@ func TestStructsAreThoseOfTheDataPlane(t *testing.T) {
 	testutils.SameStructs(t, map[string]any{"node_hop": value{}, "tunnel_peer": peer{}, "ipcache_key": bpf.PrefixKey{}})
 	testutils.SameMap(t, Spec())
 	testutils.SameMap(t, TunnelsSpec())
+	testutils.SameMap(t, ForwardingSpecs()[0])
 }
 
 func TestReplaceWritesOnlyTheDifference(t *testing.T) {

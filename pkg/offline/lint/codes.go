@@ -58,7 +58,7 @@ var (
 	denyMissesPeer = Code{"WL305", "deny-misses-peer", "A deny for outside addresses or for this cluster's pods does not cover a peer's pods, which are allowed."}
 	unevenService  = Code{"WL306", "uneven-service", "A global or exported Service admits a client in only some of its clusters."}
 	serviceAddress = Code{"WL307", "service-address", "A rule for the cluster's name servers also allows the node's DNS cache in Weir, but not in every plugin."}
-	clientAddress  = Code{"WL308", "client-address", "A rule admits outside clients by address, but nodes replace the addresses of a Service's clients."}
+	clientAddress  = Code{"WL308", "client-address", "A rule admits outside clients by address, which native routing or chained mode hides for a Service."}
 	broadRule      = Code{"WL309", "broad-rule", "A rule allows so much that narrower rules of other policies have no effect."}
 	serviceDetour  = Code{"WL310", "service-detour", "The node's DNS cache stays closed, although the rules allow name servers."}
 	widensIsolated = Code{"WL311", "widens-isolated", "The suggested policy of a namespace also opens pods that another policy isolates."}

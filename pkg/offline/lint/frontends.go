@@ -31,8 +31,7 @@ func (b byRule) list(rule types.RuleRef) string {
 
 // frontends finds the rules whose effect depends on what a node sees in place of a Service's client or backend.
 func (l *linter) frontends() {
-	hidesClients := slices.ContainsFunc(slices.Collect(maps.Values(l.world.Services)), frontends.HidesClients)
-	if len(l.parts) == 0 || (len(l.world.StandIns.All()) == 0 && !hidesClients) {
+	if len(l.parts) == 0 || (len(l.world.StandIns.All()) == 0 && !l.world.Setup.NoTunnel) {
 		return
 	}
 	c, err := l.newCluster(nil)
@@ -57,7 +56,7 @@ func (l *linter) frontends() {
 			}
 			if list := cut.list(r.Ref); list != "" {
 				l.report(p, clientAddress, p.rulePath(r), frontends.KeepClients,
-					"the rule admits clients by address, but with externalTrafficPolicy: Cluster a node may replace the address of a client of %s, and Weir then denies it%s",
+					"the rule admits clients by address, but without the tunnel, a node may hide the address of a client of %s, and Weir then denies it%s",
 					list, doubt)
 			}
 		}
@@ -102,7 +101,7 @@ func (l *linter) cutClients(c *cluster) byRule {
 	cut := byRule{}
 	_, byTarget := l.forwardings()
 	for _, f := range slices.Concat(slices.Collect(maps.Values(byTarget))...) {
-		if f.target.Port == 0 || !frontends.HidesClients(l.world.Services[f.service]) {
+		if f.target.Port == 0 || !frontends.HidesClients(l.world.Setup, l.world.Services[f.service]) {
 			continue
 		}
 

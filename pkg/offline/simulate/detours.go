@@ -183,7 +183,7 @@ func (j detourJudge) indirect(from *class, rules *[]int) (r reach) {
 		return j.throughExposed(from, rules)
 	}
 
-	isHidden := frontends.HidesClients(j.Catalog().Services[j.service])
+	isHidden := frontends.HidesClients(j.world.setup, j.Catalog().Services[j.service])
 	for _, q := range j.questions(from) {
 		isCut := isHidden && frontends.NeedsClientAddress(j.Index, q)
 		r.add(!isCut && explain.Explain(j.Index, q).Verdict == types.Allow)

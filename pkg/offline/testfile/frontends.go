@@ -92,7 +92,7 @@ func (c cluster) askBackends(called target.Answer, f frontends.Translated) (targ
 // followFrontends adds what a node sees in place of an end. A verdict changes only if the input shows that Weir
 // enforces the policies. service may be nil.
 func (c cluster) followFrontends(answers []target.Answer, service *workload.Service) {
-	standIns, _ := c.StandIns()
+	standIns, setup := c.StandIns()
 	for i := range answers {
 		a := &answers[i]
 		e := a.Explanation
@@ -107,7 +107,7 @@ func (c cluster) followFrontends(answers []target.Answer, service *workload.Serv
 			c.judgeStandIn(a, asked)
 		case e.Egress != nil && cache >= 0:
 			c.remarkOnCache(a, standIns.All()[cache])
-		case frontends.HidesClients(service) && frontends.NeedsClientAddress(c.Index, e.Question):
+		case frontends.HidesClients(setup, service) && frontends.NeedsClientAddress(c.Index, e.Question):
 			c.doubt(a, fmt.Sprintf("Service %s has externalTrafficPolicy: Cluster, so a node may replace the client's address, and Weir then denies it; %s",
 				service.Key(), frontends.KeepClients))
 		}

@@ -25,3 +25,5 @@ spec:
   ingress:
     - from: [{podSelector: {matchLabels: {app: web}}}]
     - from: [{ipBlock: {cidr: 192.168.7.0/24}}] # want WL308
+---
+{apiVersion: v1, kind: ConfigMap, metadata: {name: weir, namespace: kube-system}, data: {weir.yaml: "routing: native"}}
