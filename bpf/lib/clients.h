@@ -14,17 +14,6 @@
  * hooks, so it can have the value of MARK_REINJECTED; no other one is free. */
 #define MARK_FORWARDED 0x0c000000
 
-#define FORWARDING_TO_POD 0
-#define FORWARDING_TO_TUNNEL 1
-
-/* The programs of bpf_forwarded.c; empty without the tunnel, or if the kernel has refused them. */
-struct {
-	__uint(type, BPF_MAP_TYPE_PROG_ARRAY);
-	__uint(key_size, sizeof(__u32));
-	__uint(value_size, sizeof(__u32));
-	__uint(max_entries, 2);
-} weir_forwarding SEC(".maps");
-
 static __always_inline void client_key(struct lb_flow_key *key, const struct packet *p, bool from_client)
 {
 	fill_end(from_client ? &key->client : &key->peer, p->saddr, p->sport, p->protocol, p->family);

@@ -20,15 +20,6 @@
 #define ANNOUNCED_OFFSET TCP_HEADER /* of the address in the transport header; the kernel may still write a checksum before it */
 #define ANNOUNCE_AGAIN 32 /* one in so many datagrams of an answered flow, for a node that has lost the record */
 
-/* The addresses of the API servers outside the cluster. Their identities look like those of prefixes. */
-struct {
-	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
-	__uint(max_entries, 1024);
-	__uint(map_flags, BPF_F_NO_PREALLOC);
-	__type(key, struct ipcache_key);
-	__type(value, __u32);
-} weir_apiservers SEC(".maps");
-
 struct labelled_mac {
 	__u16 prefix;
 	__u32 label;

@@ -117,6 +117,26 @@ struct {
 	__type(value, struct exit_config);
 } weir_exitconfig SEC(".maps");
 
+#define FORWARDING_TO_POD 0
+#define FORWARDING_TO_TUNNEL 1
+
+/* The programs of bpf_forwarded.c; empty without the tunnel, or if the kernel has refused them. */
+struct {
+	__uint(type, BPF_MAP_TYPE_PROG_ARRAY);
+	__uint(key_size, sizeof(__u32));
+	__uint(value_size, sizeof(__u32));
+	__uint(max_entries, 2);
+} weir_forwarding SEC(".maps");
+
+/* The addresses of the API servers, for labels.h. The identity of an outside one looks like that of a prefix. */
+struct {
+	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
+	__uint(max_entries, 1024);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__type(key, struct ipcache_key);
+	__type(value, __u32);
+} weir_apiservers SEC(".maps");
+
 struct ct4_map {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
 	__uint(max_entries, 65536);

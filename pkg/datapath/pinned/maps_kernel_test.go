@@ -47,7 +47,7 @@ func TestEveryMapIsPinnedUnderItsNameAndFoundAgain(t *testing.T) {
 		}
 	}
 	pins, err := os.ReadDir(root.Map(""))
-	if err != nil || len(pins) < len(ids) || len(ids) != 29 {
+	if err != nil || len(pins) < len(ids) || len(ids) != 31 {
 		t.Errorf("%d maps, %d pins, %v", len(ids), len(pins), err)
 	}
 }

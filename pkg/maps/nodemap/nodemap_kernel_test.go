@@ -17,7 +17,9 @@ func TestStructsAreThoseOfTheDataPlane(t *testing.T) {
 	testutils.SameStructs(t, map[string]any{"node_hop": value{}, "tunnel_peer": peer{}, "ipcache_key": bpf.PrefixKey{}})
 	testutils.SameMap(t, Spec())
 	testutils.SameMap(t, TunnelsSpec())
-	testutils.SameMap(t, ForwardingSpecs()[0])
+	for _, spec := range ForwardingSpecs() {
+		testutils.SameMap(t, spec)
+	}
 }
 
 func TestReplaceWritesOnlyTheDifference(t *testing.T) {
