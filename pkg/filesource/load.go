@@ -117,7 +117,7 @@ func loadWith(paths []string, rendered []loaded, o Options) (*Snapshot, []source
 		snap.Objects, snap.Tests = append(snap.Objects, f.contents.objects...), append(snap.Tests, f.contents.tests...)
 	}
 	problems = slices.Concat(problems, more, snap.addCalico(j, o))
-	snap.Setup = snap.setup(workloads.templates, o.charts)
+	snap.Setup = snap.setup(workloads.templates, o.charts, agentSettingsIn(j))
 	snap.Refused = filter(problems, func(p source.Problem) bool {
 		return !p.Warning && (isRendered[p.File] || slices.Contains(snap.Refused, p))
 	})

@@ -8,12 +8,17 @@ import (
 )
 
 // setup returns what the objects show of the nodes.
-func (s *Snapshot) setup(workloads []*template, charts []func() []string) standin.Setup {
-	return standin.Setup{Node: standin.Node{DNSCache: s.dnsCache(workloads, charts)}, RunsWeir: s.runsWeir(charts)}
+func (s *Snapshot) setup(workloads []*template, charts []func() []string, settings agentSettings) standin.Setup {
+	return standin.Setup{
+		Node:     standin.Node{DNSCache: s.dnsCache(workloads, charts)},
+		RunsWeir: s.runsWeir(charts),
+		NoTunnel: settings.Chained == "true" || settings.Routing == "native",
+	}
 }
 
 type agentSettings struct {
 	Chained string `yaml:"chained"`
+	Routing string `yaml:"routing"`
 }
 
 // agentSettingsIn reads the ConfigMap of Weir's chart. That of a file comes before that of a cluster.
