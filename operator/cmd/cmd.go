@@ -21,6 +21,7 @@ import (
 
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/kube/failover"
+	"github.com/weirnet/weir/internal/kube/retryafter"
 	"github.com/weirnet/weir/operator/certs"
 	"github.com/weirnet/weir/operator/crds"
 	"github.com/weirnet/weir/operator/status"
@@ -100,11 +101,12 @@ func (o *operator) connect() (*rest.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("find the API server: %w; check --kubeconfig", err)
 	}
+	config.Wrap(o.metrics.countRequests)
+	config.Wrap(new(retryafter.Pauses).Wrap)
 	if err := failover.Configure(config, os.Getenv(failover.Variable)); err != nil {
 		return nil, err
 	}
 	config.UserAgent, config.QPS, config.Burst = "weir-operator/"+version.String(), 50, 100
-	config.Wrap(o.metrics.countRequests)
 	return config, nil
 }
 

@@ -19,6 +19,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/weirnet/weir/internal/kube/failover"
+	"github.com/weirnet/weir/internal/kube/retryafter"
 	"github.com/weirnet/weir/pkg/version"
 )
 
@@ -54,6 +55,7 @@ func (a Access) Config() (cfg *rest.Config, err error) {
 			return nil, fmt.Errorf("kubeconfig: %w; check it with: kubectl --kubeconfig %s get nodes", err, a.Kubeconfig)
 		}
 	}
+	cfg.Wrap(new(retryafter.Pauses).Wrap)
 	if err := failover.Configure(cfg, a.Server); err != nil {
 		return nil, err
 	}
@@ -146,7 +148,7 @@ func (c *Client) observe(resp *http.Response) {
 	case c.OnRequest == nil:
 	case resp == nil:
 		c.OnRequest(0)
-	default:
+	case retryafter.WasSent(resp):
 		c.OnRequest(resp.StatusCode)
 	}
 }
