@@ -12,5 +12,5 @@
 // # Rules
 //
 // A mistake on which no policy depends, such as a wrong port of a Service, is tolerated: the row
-// has its text, and the object counts.
+// has its text, and the object counts. A value that an API server has accepted never makes its object unreadable (normalize.go).
 package objects

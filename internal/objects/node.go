@@ -89,17 +89,24 @@ func Node(d k8s.Document, n *corev1.Node, o Options) (*workload.Node, *source.Pr
 	return row, tolerated, nil
 }
 
-// podCIDRs reads spec.podCIDRs, or spec.podCIDR if the list is empty.
-func podCIDRs(d k8s.Document, spec corev1.NodeSpec) (out []netip.Prefix, err error) {
-	texts := spec.PodCIDRs
-	if len(texts) == 0 && spec.PodCIDR != "" {
-		texts = []string{spec.PodCIDR}
+// podCIDRTexts returns spec.podCIDRs, or spec.podCIDR if the list is empty.
+func podCIDRTexts(spec corev1.NodeSpec) []string {
+	if len(spec.PodCIDRs) == 0 && spec.PodCIDR != "" {
+		return []string{spec.PodCIDR}
 	}
+	return spec.PodCIDRs
+}
 
-	for i, text := range texts {
-		p, err := netip.ParsePrefix(text)
-		p = p.Masked()
-		if err != nil || p.Addr().Is4In6() || !p.Addr().IsGlobalUnicast() {
+func parsePodCIDR(text string) (netip.Prefix, bool) {
+	p, err := netip.ParsePrefix(text)
+	p = p.Masked()
+	return p, err == nil && !p.Addr().Is4In6() && p.Addr().IsGlobalUnicast()
+}
+
+func podCIDRs(d k8s.Document, spec corev1.NodeSpec) (out []netip.Prefix, err error) {
+	for i, text := range podCIDRTexts(spec) {
+		p, ok := parsePodCIDR(text)
+		if !ok {
 			field := "spec.podCIDR"
 			if len(spec.PodCIDRs) > 0 {
 				field = fmt.Sprintf("spec.podCIDRs[%d]", i)

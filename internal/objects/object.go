@@ -71,7 +71,7 @@ type Sink interface {
 	// UpdateText gives one object as JSON, or with nil deletes it. version is as in source.Kind.
 	UpdateText(kind, key string, text *string, version string)
 
-	// Convert makes the argument for Replace and Update. It changes nothing.
+	// Convert makes the argument for Replace and Update. It changes nothing but the object.
 	Convert(object runtime.Object) *Object
 	// Replace gives all objects of an unstored kind.
 	Replace(kind string, all []*Object)
@@ -96,7 +96,7 @@ func NewTyped(kind string) runtime.Object {
 	return nil
 }
 
-// FromServer converts an object of a type of NewTyped.
+// FromServer normalizes and converts an object of a type of NewTyped.
 func FromServer(object runtime.Object, o Options) *Object {
 	out := &Object{}
 	named := func(kind string, m *metav1.ObjectMeta) k8s.Document {
@@ -104,6 +104,7 @@ func FromServer(object runtime.Object, o Options) *Object {
 		return k8s.Document{Kind: kind, Namespace: m.Namespace, Name: m.Name, File: out.Path()}
 	}
 
+	skipped := Normalize(object)
 	var err error
 	switch v := object.(type) {
 	case *corev1.Namespace:
@@ -126,6 +127,9 @@ func FromServer(object runtime.Object, o Options) *Object {
 
 	if err != nil {
 		out.Value, out.Problem = nil, &ProblemsOf(err, out.Path())[0]
+	} else if len(skipped) > 0 && out.Problem == nil {
+		kind, key, _ := strings.Cut(out.ID, "/")
+		out.Problem = new(out.Place().ignoredValue(skipped[0].Field, skipped[0].Cause+" and is ignored", "correct the field ("+kind+" "+key+")"))
 	}
 	return out
 }

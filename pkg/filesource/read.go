@@ -6,6 +6,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/weirnet/weir/internal/mesh/meshobjects"
 	"github.com/weirnet/weir/internal/objects"
@@ -72,6 +73,7 @@ type Options struct {
 
 	streamed bool // the text comes from Stream
 	rendered bool // the document comes from Render
+	live     bool // and from a cluster
 
 	charts []func() []string // of all paths; see Rendered
 }
@@ -134,7 +136,7 @@ func (c *contents) add(d k8s.Document, o Options) error {
 	case d.Kind == api.KindCIDRGroup:
 		return c.addGroup(d)
 	case d.APIVersion == "discovery.k8s.io/v1" && d.Kind == "EndpointSlice":
-		return c.addSlice(d)
+		return c.addSlice(d, o)
 	case d.APIVersion != "v1":
 	case d.Kind == "Pod":
 		return c.addPod(d, o)
@@ -177,9 +179,18 @@ func (c *contents) addPolicy(d k8s.Document, o Options) error {
 	return nil
 }
 
+// decode reads a workload. One of a cluster counts as it does for the agents there.
+func (o Options) decode(d k8s.Document, object runtime.Object) error {
+	err := d.Decode(object)
+	if err == nil && o.live {
+		objects.Normalize(object)
+	}
+	return err
+}
+
 func (c *contents) addPod(d k8s.Document, o Options) error {
 	var p corev1.Pod
-	if err := d.Decode(&p); err != nil {
+	if err := o.decode(d, &p); err != nil {
 		return err
 	}
 	row, ports, err := objects.Pod(d, &p, o.conversion())
@@ -211,7 +222,7 @@ func (c *contents) addNamespace(d k8s.Document) error {
 
 func (c *contents) addNode(d k8s.Document, o Options) error {
 	var n corev1.Node
-	if err := d.Decode(&n); err != nil {
+	if err := o.decode(d, &n); err != nil {
 		return err
 	}
 	row, tolerated, err := objects.Node(d, &n, o.conversion())
@@ -224,7 +235,7 @@ func (c *contents) addNode(d k8s.Document, o Options) error {
 
 func (c *contents) addService(d k8s.Document, o Options) error {
 	var v corev1.Service
-	if err := d.Decode(&v); err != nil {
+	if err := o.decode(d, &v); err != nil {
 		return err
 	}
 	row, tolerated, err := objects.Service(d, &v)
@@ -238,9 +249,9 @@ func (c *contents) addService(d k8s.Document, o Options) error {
 	return c.noteTolerated(d, serviceID(row), tolerated)
 }
 
-func (c *contents) addSlice(d k8s.Document) error {
+func (c *contents) addSlice(d k8s.Document, o Options) error {
 	var v discoveryv1.EndpointSlice
-	if err := d.Decode(&v); err != nil {
+	if err := o.decode(d, &v); err != nil {
 		return err
 	}
 	row, tolerated, err := objects.Slice(d, &v)

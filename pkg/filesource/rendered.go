@@ -29,6 +29,7 @@ func (r *Rendered) load(o Options) (files []loaded) {
 	index := map[string]int{}
 	namespace := o.Namespace
 	o.rendered = true
+	o.live = r.Live
 
 	for _, d := range r.Documents {
 		if _, ok := index[d.File]; !ok {

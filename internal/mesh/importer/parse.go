@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirnet/weir/internal/encryption"
 	"github.com/weirnet/weir/internal/mesh/meshapi"
+	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
 	"github.com/weirnet/weir/pkg/labels"
@@ -80,24 +81,13 @@ func parseNode(text []byte) (node, error) {
 
 	lists := map[corev1.NodeAddressType]*[]netip.Addr{corev1.NodeInternalIP: &n.internal, corev1.NodeExternalIP: &n.external}
 	for _, a := range o.Status.Addresses {
-		if list := lists[a.Type]; list != nil {
-			addr, err := parseAddr(a.Address)
-			if err != nil {
-				return node{}, err
-			}
+		addr, isUsable := objects.ParseServerAddress(a.Address) // the agents of the Node's cluster warn of the others
+		if list := lists[a.Type]; list != nil && isUsable {
 			*list = append(*list, addr)
 		}
 	}
 	n.external = slices.DeleteFunc(n.external, func(a netip.Addr) bool { return slices.Contains(n.internal, a) })
 	return n, nil
-}
-
-func parseAddr(text string) (netip.Addr, error) {
-	a, err := netip.ParseAddr(text)
-	if err != nil || a.Zone() != "" {
-		return a, fmt.Errorf("%q is not an IP address", text)
-	}
-	return a.Unmap(), nil
 }
 
 // agent is a WeirNode.
