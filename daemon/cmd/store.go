@@ -77,6 +77,7 @@ func (c *Config) checkAccess(kind string) error {
 func (c *Config) sharing() sharingcell.Config {
 	cfg := sharingcell.Config{Node: c.NodeName, Pools: c.cluster.Pools, File: filepath.Join(c.StateDir, "remote-pods.json"),
 		Used: sharing.Used{DataDir: c.DataDir}, Open: c.openStore, RequirePrefixes: c.kubernetes.fromCluster(), IgnorePrefixes: c.chained.On}
+	cfg.PublishedFile = filepath.Join(c.StateDir, "published-pods.json")
 	for _, kind := range []string{"etcd", "crd"} {
 		if kind == c.storeKind() {
 			cfg.Kind = kind

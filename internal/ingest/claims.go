@@ -26,6 +26,7 @@ type claims struct {
 	services multimap[netip.Addr, string]
 	pods     multimap[netip.Addr, *objects.Object] // without ended ones
 	slices   multimap[string, *objects.Object]     // by the key of their Service
+	served   multimap[netip.Addr, string]          // the Services that have the address among their servers
 
 	podsOn map[string]map[*objects.Object]bool // by node
 	// strays are the pods with an address outside the prefixes of their node. Only they depend on
@@ -47,6 +48,7 @@ func newClaims(o objects.Options) claims {
 		services: multimap[netip.Addr, string]{},
 		pods:     multimap[netip.Addr, *objects.Object]{},
 		slices:   multimap[string, *objects.Object]{},
+		served:   multimap[netip.Addr, string]{},
 		podsOn:   map[string]map[*objects.Object]bool{},
 		strays:   map[*objects.Object]bool{},
 		dirty:    map[string]bool{},
@@ -110,10 +112,9 @@ func (c *claims) index(o *objects.Object, add bool) {
 
 		key := v.Namespace + "/" + v.Service
 		c.slices.update(key, o, add)
-		c.dirty[kinds.Service+"/"+key] = true
+		c.markService(key)
 		if key == workload.APIServerService {
 			c.indexService(key, v.Addresses, add)
-			c.dirty[apiServerID] = true
 		}
 	}
 }
@@ -166,6 +167,13 @@ func (c *claims) indexNode(n *workload.Node, add bool) {
 	clear(c.strays) // they are judged again
 }
 
+func (c *claims) markService(key string) {
+	c.dirty[kinds.Service+"/"+key] = true
+	if key == workload.APIServerService {
+		c.dirty[apiServerID] = true
+	}
+}
+
 func (c *claims) markNode(name string) {
 	c.dirty[kinds.Node+"/"+name] = true
 	for pod := range c.podsOn[name] {
@@ -186,6 +194,9 @@ func (c *claims) markAddress(a netip.Addr) {
 	}
 	for _, node := range slices.Concat(c.nodes[a], c.tunnels[a]) {
 		c.dirty[kinds.Node+"/"+node] = true
+	}
+	for _, service := range c.served[a] {
+		c.markService(service)
 	}
 	if slices.Contains(c.services[a], workload.APIServerService) {
 		c.dirty[apiServerID] = true

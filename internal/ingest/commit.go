@@ -208,7 +208,8 @@ func (p *Pipeline) serverIsWhole(next map[string]*storedObject) bool {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(p.cfg.Kinds(), func(k source.Kind) bool { return k.Problem != "" })
+	hasProblem := func(k source.Kind) bool { return k.Problem != "" }
+	return p.snapshot.wasComplete.Load() || !slices.ContainsFunc(p.cfg.Kinds(), hasProblem)
 }
 
 // attempt does what must come before a change is in force: the identities get the keys that its

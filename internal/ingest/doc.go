@@ -30,14 +30,15 @@
 //     the change comes into force all the same.
 //   - A change waits for its prefixes without a limit. Other changes pass it unless they depend on it.
 //   - A pod of the API server waits for its Namespace, without whose labels it could escape a policy.
+//   - A server that leaves its slice keeps its rights while it drains (draining.go).
 //   - Only a refused object without a closed form keeps its last good version.
 //   - An object in force that can be read nowhere is Lost. Pods that it may select keep their policy.
 //
 // # After a restart
 //
-// Open reads the stored policies and groups from pkg/filesource/lastgood. Workloads of the API
-// server are not stored: the first Commit comes after their lists. With an outdated cache, the objects
-// of the API server count as lost until it has sent a usable text of each.
+// Open reads the stored policies and groups from pkg/filesource/lastgood. The first Commit comes after
+// the lists of the API server, or after a snapshot that stands in for them (snapshot.go). With an outdated
+// cache, the objects of the API server count as lost until one of these has a usable text of each.
 //
 // # Try it
 //

@@ -54,6 +54,10 @@ type Config struct {
 	Limits      budget.Limits
 	PodPrefixes []netip.Prefix // beside those of the Nodes
 
+	// These files end with the boot. An empty name turns the feature off.
+	ServersFile  string // see RunDrains
+	SnapshotFile string // see SaveSnapshot
+
 	Boot       string               // of the node
 	Folders    []string             // the other sources
 	Identities Identities           // nil: there are none
@@ -84,6 +88,7 @@ type Pipeline struct {
 	opened    time.Time
 	workloads *workloads
 	inbox     inbox
+	snapshot  snapshot
 	changed   chan struct{}
 
 	live     atomic.Bool // workloads of the API server go to the tables at once
@@ -128,6 +133,10 @@ func Open(cfg Config, stored *Batch) *Pipeline {
 	}
 	p.inbox.texts[kinds.EgressGateway.Name] = map[string]string{}
 
+	if cfg.ServersFile != "" {
+		p.loadServers()
+	}
+
 	index := cfg.Store.Index()
 	restored := map[string]*storedObject{}
 	if cfg.Kinds != nil {
@@ -153,7 +162,7 @@ func Open(cfg Config, stored *Batch) *Pipeline {
 	p.server.accept(restored)
 	for path := range restored {
 		kind, key := ObjectAt(path)
-		p.UpdateText(kind, key, new(source.Held), "")
+		p.updateText(kind, key, new(source.Held), "")
 	}
 
 	p.workloads.apply(files, index.Shared)

@@ -35,6 +35,11 @@ func ObjectAt(path string) (kind, key string) {
 
 // ReplaceTexts implements objects.Sink.
 func (p *Pipeline) ReplaceTexts(all []source.Kind) {
+	defer p.beginChange()()
+	p.replaceTexts(all)
+}
+
+func (p *Pipeline) replaceTexts(all []source.Kind) {
 	p.receive(func(put func(kind, key string, text *string)) {
 		for _, k := range all {
 			for key := range p.inbox.texts[k.Name] {
@@ -52,6 +57,11 @@ func (p *Pipeline) ReplaceTexts(all []source.Kind) {
 
 // UpdateText implements objects.Sink.
 func (p *Pipeline) UpdateText(kind, key string, text *string, version string) {
+	defer p.beginChange()()
+	p.updateText(kind, key, text, version)
+}
+
+func (p *Pipeline) updateText(kind, key string, text *string, version string) {
 	p.receive(func(put func(kind, key string, text *string)) {
 		put(kind, key, text)
 		p.noteVersion(kind, version)
@@ -131,6 +141,7 @@ func (p *Pipeline) Convert(object runtime.Object) *objects.Object {
 
 // Replace implements objects.Sink.
 func (p *Pipeline) Replace(kind string, all []*objects.Object) {
+	defer p.beginChange()()
 	p.updateWorkloads(func(w *workloads) {
 		changes := make(map[string]*objects.Object, len(all))
 		for _, ids := range slices.Concat(slices.Collect(maps.Values(w.serverPods)), []map[string]*objects.Object{w.owners}) {
@@ -155,6 +166,7 @@ func (p *Pipeline) Replace(kind string, all []*objects.Object) {
 
 // Update implements objects.Sink.
 func (p *Pipeline) Update(object *objects.Object, deleted bool) {
+	defer p.beginChange()()
 	change := map[string]*objects.Object{object.ID: object}
 	if deleted {
 		change[object.ID] = nil

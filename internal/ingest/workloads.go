@@ -25,6 +25,7 @@ type workloads struct {
 	mu sync.Mutex // is never held during a wait, and guards what follows
 	claims
 	problems problemSet
+	servers  servers
 
 	serverPods map[string]map[string]*objects.Object // of the API server by namespace and id, also those that wait for it
 	unreadable problemSet                            // objects of the API server
@@ -94,11 +95,12 @@ func (w *workloads) preview(files []File) (references rows, shared map[string]st
 func (w *workloads) row(id string) (any, []source.Problem) {
 	if id == apiServerID {
 		all, last := w.slicesOf(workload.APIServerService)
-		addresses, problems := objects.CheckAPIServer(objects.AddressesOf(all), last, w)
+		addresses, draining := w.serversOf(workload.APIServerService, all)
+		addresses, problems := objects.CheckAPIServer(addresses, last, w)
 		if len(addresses) == 0 {
 			return nil, problems
 		}
-		return &workload.Node{Name: workload.APIServerService, Addresses: addresses, APIServer: true}, problems
+		return &workload.Node{Name: workload.APIServerService, Addresses: addresses, Leaving: draining, APIServer: true}, problems
 	}
 
 	o := w.owners[id]
@@ -118,7 +120,7 @@ func (w *workloads) row(id string) (any, []source.Problem) {
 	case *workload.Service:
 		row := *v
 		row.Slices, _ = w.slicesOf(v.Key())
-		row.Addresses = objects.AddressesOf(row.Slices)
+		row.Addresses, _ = w.serversOf(v.Key(), row.Slices)
 		return &row, nil
 	case *workload.EndpointSlice:
 		if _, problems := objects.CheckSlice(v, o.Place()); v.Service != "" {
@@ -141,6 +143,10 @@ func (w *workloads) slicesOf(service string) (all []*workload.EndpointSlice, las
 // settle makes the rows of the dirty objects.
 func (w *workloads) settle() {
 	for id := range w.dirty {
+		if kind, key := splitID(id); kind == kinds.Service {
+			w.rememberServers(key)
+		}
+
 		row, problems := w.row(id)
 		w.problems.set(id, append(w.problemsOf(id), problems...))
 		w.unwritten[id] = row

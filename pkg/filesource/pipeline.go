@@ -64,6 +64,10 @@ func (s *Source) openPipeline(unknown time.Time) {
 	}
 	if s.HasMirror() {
 		cfg.Kinds = s.cfg.Mirror.Kinds
+		cfg.SnapshotFile = s.stateFile(snapshotFile)
+	}
+	if s.cfg.Drains {
+		cfg.ServersFile = s.stateFile(serversFile)
 	}
 
 	entries := s.entries(s.folders, s.api)
@@ -76,7 +80,7 @@ func (s *Source) openPipeline(unknown time.Time) {
 }
 
 // Restore reads the stored versions, and tells the mirror which of its objects are in force.
-// Call it before the mirror runs, and call Scan only once the mirror is in sync.
+// Call it before the mirror runs, and call Scan only once the mirror is in sync or RestoreSnapshot has succeeded.
 func (s *Source) Restore() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

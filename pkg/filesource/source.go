@@ -46,6 +46,8 @@ type Config struct {
 	Logger   *slog.Logger
 	Changed  func(Change) // called for every file whose objects in force changed; may be nil
 
+	Drains bool // the caller runs RunDrains; it needs a StateDir
+
 	Limits      budget.Limits
 	PodPrefixes []netip.Prefix // beside those of the Nodes
 }

@@ -27,6 +27,7 @@
 //     has expired, or the server was away for more than two minutes.
 //   - The server ends each watch within two minutes, and it resumes without a list. One that stays silent for
 //     longer, or gets no headers, is followed by a list. The mirror warns until a watch of that kind works again.
+//   - The first lists of workloads count only after those of all other kinds.
 //   - The mirror is in sync once every kind was listed. A kind of policies also counts if the
 //     server refuses it (403, 404); its known objects are then held. A forbidden kind that
 //     exists counts only if this node has read it before.
@@ -43,8 +44,7 @@
 //
 // DATA-DIR/api-server has the identity of the store, the deadlines of held policies, and the
 // pod prefixes. The policies themselves are stored by internal/ingest.
-// Pods, Nodes and Services are not stored. They would be older than the kernel's maps, so a start
-// from them could give a reused address its former identity, or bring removed backends back.
+// That also keeps a snapshot of all objects, from which an agent starts while the server is away.
 //
 // # Try it
 //

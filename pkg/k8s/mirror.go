@@ -47,14 +47,16 @@ type Config struct {
 type Mirror struct {
 	cfg      Config
 	synced   chan struct{}
+	listed   chan struct{} // closes when all kinds but the workloads are known
 	changed  chan struct{}
 	unstored chan struct{} // the record has changed
 
-	mu     sync.Mutex // guards what follows, and the reflections
-	kinds  []*reflection
-	record record
-	away   trouble // of the connection
-	inSync bool
+	mu       sync.Mutex // guards what follows, and the reflections
+	kinds    []*reflection
+	record   record
+	away     trouble // of the connection
+	inSync   bool
+	isListed bool
 
 	sink        objects.Sink // nil: none; it does not change once the mirror runs
 	running     bool
@@ -109,7 +111,7 @@ func (t *trouble) set(err error) {
 
 // New reads the record of the last agent, and sends no request.
 func New(cfg Config) *Mirror {
-	m := &Mirror{cfg: cfg, synced: make(chan struct{}), changed: make(chan struct{}, 1), unstored: make(chan struct{}, 1), nextSession: make(chan struct{})}
+	m := &Mirror{cfg: cfg, synced: make(chan struct{}), listed: make(chan struct{}), changed: make(chan struct{}, 1), unstored: make(chan struct{}, 1), nextSession: make(chan struct{})}
 	m.record = load[record](cfg.DataDir, recordFile, cfg.Logger)
 	former := m.record.Kinds
 	m.record.Kinds = map[string]*kindRecord{}
@@ -155,6 +157,13 @@ func (m *Mirror) Subscribe(sink objects.Sink) (accepted bool) {
 // Synced returns a channel that closes when the mirror is in sync for the first time.
 func (m *Mirror) Synced() <-chan struct{} { return m.synced }
 
+// IsAway reports whether no kind can be read.
+func (m *Mirror) IsAway() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.away.err != nil
+}
+
 // Changed returns a channel for one reader, which has a value after objects have changed.
 func (m *Mirror) Changed() <-chan struct{} { return m.changed }
 
@@ -187,11 +196,11 @@ func (m *Mirror) show(r *reflection) source.Kind {
 	return source.Kind{Name: r.name, Stored: r.isPolicy(), Objects: r.shown, Version: m.versionOf(r)}
 }
 
-// send gives the sink the changed kinds, as one change.
+// send gives the sink the changed kinds, as one change. Until a kind is known, the sink keeps what it has.
 func (m *Mirror) send() {
 	var changed []source.Kind
 	for _, r := range m.kinds {
-		if r.unsent && m.sink != nil && (r.isPolicy() || r.name == "Node") {
+		if r.unsent && r.known && m.sink != nil && (r.isPolicy() || r.name == "Node") {
 			changed = append(changed, m.show(r))
 		}
 		r.unsent = false
@@ -217,6 +226,9 @@ func (m *Mirror) versionOf(r *reflection) string {
 func (m *Mirror) Accept() {
 	m.update(func() {
 		for _, r := range m.kinds {
+			if !r.known { // all its stored objects are held
+				continue
+			}
 			maps.DeleteFunc(r.objects, func(key, text string) bool { return text == source.Held || !r.Missing[key].IsZero() })
 			r.Missing = nil
 			m.touch(r)
@@ -230,6 +242,10 @@ func (m *Mirror) update(change func()) {
 	defer m.mu.Unlock()
 	change()
 	m.send()
+	if !m.isListed && !slices.ContainsFunc(m.kinds, func(r *reflection) bool { return !r.known && !r.isWorkload() }) {
+		m.isListed = true
+		close(m.listed)
+	}
 	if !m.inSync && !slices.ContainsFunc(m.kinds, func(r *reflection) bool { return !r.known }) {
 		m.inSync = true
 		close(m.synced)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -27,6 +28,12 @@ type kindRecord struct {
 	Version  string               `json:"resourceVersion,omitempty"` // the newest that was seen
 	Replaced bool                 `json:"replaced,omitempty"`        // the next list is from another store
 	Missing  map[string]time.Time `json:"missing,omitempty"`         // held objects that the server lacks, with their deadlines
+}
+
+// StoredRecord returns the text of the record on the disk. Each agent that lists the policies changes it.
+func (m *Mirror) StoredRecord() string {
+	text, _ := os.ReadFile(filepath.Join(m.cfg.DataDir, Dir, recordFile)) // New has reported damage
+	return string(text)
 }
 
 // recordPause follows each write of the record, so that many changes of policies share one.

@@ -38,6 +38,7 @@ type follower struct {
 	m      *Mirror
 	r      *reflection
 	client *rest.RESTClient
+	done   <-chan struct{}
 
 	pause     backoff
 	watchEnds time.Time // at which the server will end the last watch; an earlier end is a failure
@@ -52,7 +53,7 @@ func (m *Mirror) followWorkloads(ctx context.Context, r *reflection) {
 	}
 
 	for pause := (backoff{}); ctx.Err() == nil; pause.waitAfter(ctx, err) {
-		f := &follower{m: m, r: r, client: client}
+		f := &follower{m: m, r: r, client: client, done: ctx.Done()}
 		source := &cache.ListWatch{ListWithContextFunc: f.list, WatchFuncWithContext: f.watch}
 		options := cache.ReflectorOptions{Name: r.name}
 		err = cache.NewReflectorWithOptions(source, &item{}, f, options).ListAndWatchWithContext(ctx)
@@ -315,7 +316,15 @@ func (f *follower) UpdateResourceVersion(version string) {
 	f.r.advance(version)
 }
 
+// Replace waits for the first lists of the other kinds. An agent that has started without the server could
+// else get a new pod before its policies, or a Node without the prefixes of its WeirNode.
 func (f *follower) Replace(list []any, version string) error {
+	select {
+	case <-f.m.listed:
+	case <-f.done:
+		return context.Canceled
+	}
+
 	f.watchEnds = time.Time{} // the next watch follows no failure
 	l := listing{of: f.r, version: version, objects: map[string]string{}}
 	var converted []*objects.Object

@@ -82,7 +82,7 @@ func (m *Mirror) warning(r *reflection) (w health.Warning, wrong bool) {
 	switch {
 	case m.away.err != nil:
 		w.Code, w.Subject, w.Since = codeAway, "", m.away.since
-		w.Text = fmt.Sprintf("the API server %s cannot be read: %v; running pods keep their policies, and new pods wait", m.cfg.Client.name(), m.away.err)
+		w.Text = fmt.Sprintf("the API server %s cannot be read: %v; running pods keep their policies, and unknown pods wait", m.cfg.Client.name(), m.away.err)
 		w.Next = "check the server, its address (--k8s-api-server) and the agent's credentials; try: kubectl get --raw /readyz"
 	case r.absent():
 		return w, false // a cluster needs no CRDs

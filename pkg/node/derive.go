@@ -244,7 +244,11 @@ func (n *Node) sayNodes(txn statedb.ReadTxn, want map[string]said) {
 			case others[a]:
 				onNodes = append(onNodes, a)
 			default:
-				put("api-server/"+a.String(), say(ipcache.SourceKubeAPIServer, ipcache.Metadata{Labels: identity.OutsideAPIServerLabels(a)}, []netip.Addr{a}))
+				source := ipcache.SourceKubeAPIServer
+				if slices.Contains(row.Leaving, a) { // a pod may get the address before its object shows that
+					source = ipcache.SourceGenerated
+				}
+				put("api-server/"+a.String(), say(source, ipcache.Metadata{Labels: identity.OutsideAPIServerLabels(a)}, []netip.Addr{a}))
 			}
 		}
 		put("api-server/"+row.Name, say(ipcache.SourceKubeAPIServer, ipcache.Metadata{Identity: identity.ReservedKubeAPIServer}, onNodes))

@@ -176,7 +176,7 @@ func (p *Ports) announce(ctx context.Context, queue []ipcache.Change, changed ma
 	index := p.cfg.Policies.Index()
 	for _, a := range slices.SortedFunc(maps.Keys(changed), netip.Addr.Compare) {
 		owner, ok := p.cfg.Addresses.Preview(netip.PrefixFrom(a, a.BitLen()), changes[a])
-		if !ok || len(owner.Metadata.Labels) == 0 || owner.Source == ipcache.SourceKubeAPIServer {
+		if !ok || len(owner.Metadata.Labels) == 0 || owner.Metadata.Labels.HasReserved(labels.NameKubeAPIServer) {
 			continue
 		}
 

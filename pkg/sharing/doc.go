@@ -37,6 +37,7 @@
 //
 // The kernel has the addresses of other nodes, and the checkpoint of identities their labels.
 // They stay in force until the store answers. A file has their names and named ports.
+// Another has the pods that this node has published. Their numbers count if the store does not answer at the start.
 //
 // # Try it
 //

@@ -288,7 +288,7 @@ func (s *Sharing) readNodes() <-chan struct{} {
 		for _, a := range n.Addresses {
 			if n.IsFurther(a) {
 				now.further[a] = n.Name
-			} else {
+			} else if !slices.Contains(n.Leaving, a) {
 				now.owners[single(a)] = ""
 			}
 		}

@@ -55,6 +55,7 @@ func (s *Sharing) publish(ctx context.Context, rows []*endpoint.Row) error {
 		s.rewrite = true
 		return fmt.Errorf("publish the endpoints: %w", err)
 	}
+	s.unsavedOwn = true
 	clear(s.visible)
 	for _, e := range want {
 		s.markVisible(e)

@@ -36,7 +36,7 @@ type addressBook interface {
 	RemoveMetadata(prefix netip.Prefix, resource string)
 }
 
-// Config of a Sharing. All fields but Grace, RequirePrefixes and IgnorePrefixes are required.
+// Config of a Sharing. All fields but Grace, PublishedFile, RequirePrefixes and IgnorePrefixes are required.
 type Config struct {
 	Logger     *slog.Logger
 	Warnings   *health.Registry
@@ -50,6 +50,9 @@ type Config struct {
 	OnPods     func([]netip.Addr) // gets the addresses whose pod has changed, after Book
 	File       string             // keeps the pods of other nodes for the next agent; it ends with the boot
 	Grace      time.Duration      // 0: 30 seconds
+
+	// PublishedFile keeps the published pods of this node in the same way; empty: none.
+	PublishedFile string
 
 	// RequirePrefixes says that every node gets its pod prefixes from the cluster, so one without any has no pods.
 	RequirePrefixes bool
@@ -92,6 +95,8 @@ type Sharing struct {
 	rows     func() []*endpoint.Row              // of RunWrites
 	observe  []func(bool)
 
+	unsavedOwn bool // written differs from Config.PublishedFile
+
 	relabelled map[string]*relabelling // by resource; each has a remote
 	urgent     map[string]urgentSet    // by name
 }
@@ -121,6 +126,7 @@ func (s *Sharing) Run(ctx context.Context) {
 	tick := time.NewTicker(retryAfter)
 	defer tick.Stop()
 	defer s.save()
+	defer s.savePublished()
 	for nextSave := time.Now(); ; {
 		select {
 		case <-ctx.Done():
@@ -131,6 +137,7 @@ func (s *Sharing) Run(ctx context.Context) {
 			s.endGrace()
 			s.reviewRelabelled()
 			s.warn()
+			s.savePublished()
 			if begun := time.Now(); !begun.Before(nextSave) {
 				s.save()
 				nextSave = begun.Add(50 * time.Since(begun)) // a large cluster is saved less often
@@ -153,6 +160,7 @@ func (s *Sharing) AwaitList(ctx context.Context) {
 
 		if status := s.cfg.Store.Status(); !status.Listing || waited >= longestList {
 			s.cfg.Logger.Warn("The shared store does not answer yet; the pods of other nodes keep their former identities", "error", status.Problem)
+			s.assumePublished()
 			return
 		}
 	}

@@ -105,6 +105,9 @@ type Node struct {
 	Silent    bool           // its condition Ready is Unknown
 	Tunnels   []netip.Addr   // of another plugin's tunnel devices; the node sends to pods from these too
 
+	// Leaving has those Addresses of the API servers that are no endpoints any more, but still have connections.
+	Leaving []netip.Addr `json:",omitempty"`
+
 	// Only a node of a Peer has these. Its Name is NODE@CLUSTER.
 	Cluster    string
 	PublicKeys string // the record of internal/encryption

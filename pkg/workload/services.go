@@ -16,7 +16,7 @@ type Service struct {
 	Namespace, Name string
 	Labels          map[string]string
 	Selector        map[string]string // selects pods in its namespace; empty: Addresses are the backends
-	Addresses       []netip.Addr      // of all its endpoint slices but those of the mesh, sorted
+	Addresses       []netip.Addr      // of all its endpoint slices but those of the mesh, and those that still drain; sorted
 	Slices          []*EndpointSlice
 	Ports           []ServicePort
 	Headless        bool             // it has no address of its own: clients connect to the backends directly

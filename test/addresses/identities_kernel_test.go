@@ -18,6 +18,7 @@ func TestWhoIsAtAnAddress(t *testing.T) {
 	}
 	run("kube-apiserver matches the own node while it runs a server", site.localAPIServer)
 	run("an outside API server is world and no node", site.outsideAPIServer)
+	run("connections outlive the shutdown of their server", site.drainingServer)
 	run("an unknown pod passes where every pod would", site.unknownPod)
 	run("the gateway of another node is that node", site.gateway)
 	run("a forwarded client gains no right at a pod", site.forwardedToPod)

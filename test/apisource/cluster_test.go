@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"sync/atomic"
@@ -189,6 +190,22 @@ func (c *cluster) allow(name, from, to string) {
 func (c *cluster) crash(b *box.Box) {
 	require.NoError(c.t, b.KillAgent())
 	require.NoError(c.t, b.StartAgent())
+}
+
+// savedObjects returns the file from which the agent of n1 starts without the server.
+func (c *cluster) savedObjects() string {
+	return filepath.Join(c.n1.Dir(), "run/state/api-server.json.gz")
+}
+
+// crashInOutage kills the agent of n1 once it has noticed the outage, and waits until the next one is ready.
+func (c *cluster) crashInOutage() {
+	c.t.Helper()
+	c.await("the objects are saved", func() bool {
+		_, err := os.Stat(c.savedObjects())
+		return err == nil
+	})
+	c.crash(c.n1)
+	c.awaitReady(c.n1)
 }
 
 // await waits for a condition, and logs how long that took.

@@ -49,8 +49,9 @@ func (c *cluster) lookups() {
 	})
 	defer loop.Wait()
 	defer cancel()
+	require.NoError(c.t, c.n1.KillAgent()) // first, so that it saves no objects for a start without the server
 	c.api.Stop()
-	c.crash(c.n1)
+	require.NoError(c.t, c.n1.StartAgent())
 	c.awaitStatus("start: waiting for the Kubernetes API server")
 	require.False(c.t, reaches(pod, site[1]))
 	ask("site.test.", dns.TypeAAAA)

@@ -29,6 +29,7 @@ func TestTrafficGoesOnThroughTheFaultsOfAnAPIServer(t *testing.T) {
 		run  func()
 	}{
 		{"a pod has a time that Go cannot parse", c.lateTime},
+		{"a Node has an address that is none", c.oddNodeAddress},
 		{"labels change", c.labelsChange},
 		{"pods choose addresses", c.chosenAddresses},
 		{"the server is slow", c.slowServer},
@@ -83,6 +84,17 @@ func (c *cluster) startTraffic() (stop func()) {
 func (c *cluster) lateTime() {
 	require.Contains(c.t, c.create(pods, `{metadata: {name: late, managedFields: [{manager: m, operation: Update, apiVersion: v1,
   time: "9999-12-31T23:59:59-23:00", fieldsType: FieldsV1, fieldsV1: {"f:x": {}}}]}, spec: {containers: [{name: c, image: i}]}}`), "10000-01-01")
+}
+
+func (c *cluster) oddNodeAddress() {
+	uplink := lab.NodeSpecs(2)[1].Uplink
+	c.patch(nodes+"/n2/status", `status: {addresses: [{type: ExternalIP, address: ""}, {type: InternalIP, address: %q}, {type: InternalIP, address: %q}]}`, uplink[0], uplink[1])
+	c.awaitStatus(`the ExternalIP "" is not an IP address and is ignored`)
+	c.crash(c.n1)
+	c.awaitReady(c.n1)
+	c.awaitOpen("the pods of that node can be reached", c.near, c.friend.Addresses)
+	c.patch(nodes+"/n2/status", "%s", nodeObject(lab.NodeSpecs(2)[1]))
+	c.awaitCurrent()
 }
 
 func (c *cluster) labelsChange() {
@@ -258,7 +270,17 @@ func (c *cluster) outage() {
 			break
 		}
 	}
-	c.crash(c.n1)
+	require.NoError(c.t, c.n1.Detach(ctx, p))
+	c.crashInOutage()
+	c.awaitStatus(says)
+	require.NoError(c.t, c.n1.Attach(ctx, p))
+	c.awaitOpen("the next agent gives it one too", p, c.server.Addresses)
+	c.awaitOpen("it reaches a Service", p, addrs("10.96.0.50", "fd00:96::50"))
+	c.awaitOpen("it reaches another node", p, c.friend.Addresses)
+
+	require.NoError(c.t, c.n1.KillAgent())
+	require.NoError(c.t, os.Remove(c.savedObjects()))
+	require.NoError(c.t, c.n1.StartAgent())
 	c.awaitStatus("start: waiting for the Kubernetes API server\n" + says)
 	require.NoError(c.t, c.n1.DelPod(ctx, p.Key()))
 	time.Sleep(half)

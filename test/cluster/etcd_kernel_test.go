@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -165,11 +164,11 @@ func outageUnderTraffic(t *testing.T, o box.Options, routing string) {
 		return strings.Contains(string(saved), "t/server")
 	})
 	for _, n := range []*box.Box{n3, n1} {
-		if o.Kube { // without its API server an agent does not finish its start
-			require.NoError(t, errors.Join(n.KillAgent(), n.StartAgent()))
-		} else {
-			restart(t, n)
-		}
+		n.Eventually("the agent has saved the objects of its API server", func() bool {
+			_, err := os.Stat(filepath.Join(n.Dir(), "run", "state", "api-server.json.gz"))
+			return !o.Kube || err == nil
+		})
+		restart(t, n)
 	}
 	stay(time.Until(stopped.Add(time.Minute)))
 	require.NoError(t, stop(true))
@@ -183,7 +182,6 @@ func outageUnderTraffic(t *testing.T, o box.Options, routing string) {
 	if require.NoError(t, <-started); !warned {
 		awaitWarning(t, n2, name+" has lost entries")
 	}
-	require.NoError(t, errors.Join(box.WaitReady(n1.Socket()), box.WaitReady(n3.Socket())))
 	after := awaitNumbers(t, c, "client", "foe", "new", "server")
 	require.Subset(t, after, before, "T7: the numbers come back")
 	n3.Eventually("n3 knows the twin", func() bool {

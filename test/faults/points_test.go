@@ -64,8 +64,8 @@ var changesVerdicts = regexp.MustCompile(`station (policy.swap|attach|expose)|ip
 // ofClusters matches the points at which test/cluster kills. They pass here.
 var ofClusters = regexp.MustCompile(`^\w+ (store|update|delete) `).Match
 
-// ofHistory matches the points of a file that a timer writes, so that no scene can aim at them. They pass too.
-var ofHistory = regexp.MustCompile(`/history\.jsonl\.gz$`).Match
+// ofTimers matches the points of the files that a timer or a stop writes, so that no scene can aim at them. They pass too.
+var ofTimers = regexp.MustCompile(`/(history\.jsonl\.gz|api-server\.json\.gz|published-pods\.json|servers\.json)$`).Match
 
 // varying matches the parts of a path that differ from run to run.
 var varying = regexp.MustCompile(`[^/]*([0-9a-f]{12,}|\.yaml)[^/]*|\b[0-9]+\b`)
@@ -140,7 +140,7 @@ func (p *points) answer(c *net.UnixConn) {
 	text := make([]byte, 4096)
 	size, err := c.Read(text)
 	pid := peer(c)
-	if err != nil || pid <= 0 || ofClusters(text[:size]) || ofHistory(text[:size]) {
+	if err != nil || pid <= 0 || ofClusters(text[:size]) || ofTimers(text[:size]) {
 		return
 	}
 	point := varying.ReplaceAllString(p.paths.Replace(string(text[:size])), "*")

@@ -321,8 +321,8 @@ func (s *scene) await(what string, get func() []byte, words ...string) []byte {
 
 // rebootWithoutAPIServer removes the pins of the first node, which then enforces its stored host policy.
 func (s *scene) rebootWithoutAPIServer() {
+	require.NoError(s.t, s.node.KillAgent()) // first, because a reboot would end the objects that it saves in an outage
 	require.NoError(s.t, s.lab.StopAPI(false))
-	require.NoError(s.t, s.node.KillAgent())
 	require.NoError(s.t, os.RemoveAll(s.node.Record.BPFRoot))
 	require.NoError(s.t, s.node.StartAgent())
 

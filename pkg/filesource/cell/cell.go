@@ -57,7 +57,11 @@ func (c Config) Module() startup.Module {
 			startup.Do(startup.Sources, c.scan, stepPeers),
 			startup.Loop("checking the pod prefixes of the Node", c.guardPrefixes, startup.Sources),
 			startup.Loop("watching the folders", func(ctx context.Context, s *filesource.Source) error { return s.Run(ctx) }, startup.Requests),
+			startup.Loop("following the servers that drain", runDrains, startup.Sources),
 		},
+	}
+	if c.Kubernetes != nil {
+		m.Steps = append(m.Steps, startup.Repeat("preparing for a start without the API server", awayCheck, saveWhileAway, startup.Sources))
 	}
 	if c.Announce {
 		m.Steps = append(m.Steps, startup.Loop("keeping the WeirNode", c.announce, startup.Requests))
@@ -76,7 +80,7 @@ func (c Config) newSource(rows *tables.Tables, repo *repository.Repository, mirr
 	cfg := filesource.Config{
 		Options: c.Options, Dirs: c.Dirs, DataDir: c.DataDir, StateDir: c.StateDir, Boot: c.Boot,
 		Tables: rows, Policies: &expiry.Repository{Repository: repo, Warnings: warnings}, Warnings: warnings, Logger: log, Changed: tellTrail(log),
-		Limits: c.Limits, PodPrefixes: slices.Concat(c.Leased, c.ClusterPods),
+		Drains: true, Limits: c.Limits, PodPrefixes: slices.Concat(c.Leased, c.ClusterPods),
 	}
 	if mirror != nil {
 		cfg.Mirror = mirror

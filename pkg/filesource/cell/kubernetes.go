@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/cilium/hive/cell"
 
@@ -22,10 +23,14 @@ import (
 	"github.com/weirnet/weir/pkg/policy/repository"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/startup"
+	"github.com/weirnet/weir/pkg/wait"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
 const stepMirror = "waiting for the Kubernetes API server"
+
+// awayCheck is the time between two looks whether the API server is away.
+const awayCheck = 500 * time.Millisecond
 
 // newMirror returns nil without an API server.
 func (c Config) newMirror(warnings *health.Registry, log *slog.Logger) *k8s.Mirror {
@@ -45,6 +50,7 @@ type mirrored struct {
 
 // awaitMirror ends the first half of the start. The kernel goes on with the state of the last
 // agent until all objects are known, because a part of them would give wrong policies.
+// If the server is away, those that the last agent has saved will do.
 func awaitMirror(ctx context.Context, m mirrored) error {
 	if m.Mirror == nil {
 		return nil
@@ -52,12 +58,38 @@ func awaitMirror(ctx context.Context, m mirrored) error {
 	if err := m.Source.Restore(); err != nil {
 		return err
 	}
-	m.Start.Go("following the API server", func(ctx context.Context) error { m.Mirror.Run(ctx); return nil })
-	select {
-	case <-m.Mirror.Synced():
-	case <-ctx.Done():
+	m.Start.Go("following the API server", func(ctx context.Context) error {
+		m.Mirror.Run(ctx)
+		m.Source.SaveSnapshot(m.Mirror.StoredRecord())
+		return nil
+	})
+
+	for check := time.Tick(awayCheck); ; {
+		select {
+		case <-m.Mirror.Synced():
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-check:
+		}
+
+		if m.Mirror.IsAway() {
+			if m.Source.RestoreSnapshot(m.Mirror.StoredRecord()) {
+				return nil
+			}
+			check = nil
+		}
 	}
-	return ctx.Err()
+}
+
+// saveWhileAway saves the objects of an outage for an agent that follows a crash.
+func saveWhileAway(ctx context.Context, m mirrored) error {
+	if m.Mirror.IsAway() {
+		began := time.Now()
+		m.Source.SaveSnapshot(m.Mirror.StoredRecord())
+		wait.Sleep(ctx, 50*time.Since(began)) // changes wait for each save, and a server that comes and goes sends some
+	}
+	return nil
 }
 
 // guardPrefixes ends the agent when its Node gets other pod prefixes, because the former ones

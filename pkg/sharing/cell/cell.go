@@ -31,12 +31,13 @@ import (
 
 // Config of the shared store.
 type Config struct {
-	Node  string
-	Pools []netip.Prefix // of this node's pods
-	File  string         // see sharing.Config
-	Used  sharing.Used
-	Kind  string   // of the store; empty: there is none
-	Left  []string // the other kinds in Used
+	Node          string
+	Pools         []netip.Prefix // of this node's pods
+	File          string         // see sharing.Config
+	Used          sharing.Used
+	PublishedFile string   // see sharing.Config
+	Kind          string   // of the store; empty: there is none
+	Left          []string // the other kinds in Used
 	// Open returns the store of a kind and the source of its entries, without waiting for it.
 	Open func(kind string, log *slog.Logger) (store.Store, ipcache.Source, error)
 
@@ -79,7 +80,7 @@ func (c Config) newSharing(m needs) (*sharing.Sharing, error) {
 	}
 	return sharing.New(sharing.Config{
 		Logger: m.Log, Warnings: m.Warnings, Node: c.Node, Pools: c.Pools, RequirePrefixes: c.RequirePrefixes, IgnorePrefixes: c.IgnorePrefixes, Store: s, Source: source,
-		Tables: m.Tables, Identities: m.Identities, Book: m.Ports, OnPods: m.Ports.Changed, File: c.File,
+		Tables: m.Tables, Identities: m.Identities, Book: m.Ports, OnPods: m.Ports.Changed, File: c.File, PublishedFile: c.PublishedFile,
 	}), nil
 }
 

@@ -93,8 +93,9 @@ func TestAPolicyThatCannotBeEnforcedWholeFailsClosed(t *testing.T) {
 
 	t.Log("it holds over a restart without the server, and then without the right to read it")
 	n.do("PATCH", rbac+"/clusterroles/agent", fmt.Sprintf(rights, ""))
+	require.NoError(t, n.KillAgent()) // first, so that it saves no objects for a start without the server
 	n.api.Stop()
-	n.restart()
+	require.NoError(t, n.StartAgent())
 	n.awaitStatus("waiting for the Kubernetes API server")
 	n.awaitOpen(old, server, "[80]")
 	n.api.Resume()

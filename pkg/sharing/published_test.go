@@ -1,0 +1,40 @@
+package sharing
+
+import (
+	"errors"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/store"
+)
+
+func TestAnAgentWithoutItsStoreKnowsWhatTheLastOnePublished(t *testing.T) {
+	file := t.TempDir() + "/published"
+	useFile := func(n *node) { n.cfg.PublishedFile = file }
+	var number identity.NumericIdentity
+	run(t, func(t *testing.T, n *node) {
+		n.Replace(nil, nil)
+		n.label("db")
+		pass(time.Second)
+		number = n.numbers.NumberOf(set("db"))
+		require.NotZero(t, number)
+	}, useFile)
+
+	for range 2 { // an agent that has published nothing leaves the file alone
+		run(t, func(t *testing.T, n *node) {
+			n.AwaitList(t.Context())
+			got, err := n.Identities().Acquire(t.Context(), set("db"))
+			require.NoError(t, err)
+			require.Equal(t, number, got.ID)
+
+			heir := store.Endpoint{Addresses: []netip.Addr{netip.MustParseAddr("10.9.0.1")}, Set: store.SetName(set("web"))}
+			n.mu.Lock()
+			defer n.mu.Unlock()
+			require.True(t, n.hasOtherLabels(heir), "a pod with other labels must not start at that address")
+		}, useFile, func(n *node) { n.away = errors.New("away") })
+	}
+}
