@@ -1,6 +1,7 @@
 package sharing
 
 import (
+	"context"
 	"errors"
 	"net/netip"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/store"
 )
 
@@ -24,9 +26,21 @@ func TestAnAgentWithoutItsStoreKnowsWhatTheLastOnePublished(t *testing.T) {
 		require.NotZero(t, number)
 	}, useFile)
 
+	restart := func(n *node) {
+		var err error
+		n.away = errors.New("away")
+		n.cfg.Identities, err = cache.New(cache.Config{Busy: []identity.NumericIdentity{number}})
+		require.NoError(t, err)
+		n.cfg.Identities.Share(&n.numbers)
+	}
 	for range 2 { // an agent that has published nothing leaves the file alone
 		run(t, func(t *testing.T, n *node) {
+			defer n.cfg.Identities.Close()
 			n.AwaitList(t.Context())
+			limited, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			n.RunNumbers(limited, Renumberer{InKernel: func() []identity.NumericIdentity { return nil }})
+
 			got, err := n.Identities().Acquire(t.Context(), set("db"))
 			require.NoError(t, err)
 			require.Equal(t, number, got.ID)
@@ -35,6 +49,6 @@ func TestAnAgentWithoutItsStoreKnowsWhatTheLastOnePublished(t *testing.T) {
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			require.True(t, n.hasOtherLabels(heir), "a pod with other labels must not start at that address")
-		}, useFile, func(n *node) { n.away = errors.New("away") })
+		}, useFile, restart)
 	}
 }
