@@ -130,7 +130,8 @@ func (w *workloads) setServers(service string, next map[netip.Addr]server) {
 	for a := range next {
 		w.served.update(a, service, true)
 	}
-	if w.servers.byService[service] = next; len(next) == 0 {
+	w.servers.byService[service] = next
+	if len(next) == 0 {
 		delete(w.servers.byService, service)
 	}
 	w.servers.unsaved = true
