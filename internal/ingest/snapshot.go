@@ -178,7 +178,7 @@ func readSnapshot(path, stamp string) (head snapshotHead, rows map[string]*objec
 	if err != nil {
 		return head, nil, err
 	}
-	defer file.Close()
+	defer func() { _ = file.Close() }() // it was only read
 	packed, err := gzip.NewReader(file)
 	if err != nil {
 		return head, nil, err
