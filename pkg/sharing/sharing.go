@@ -176,7 +176,7 @@ type Renumberer struct {
 // RunNumbers moves the sets of this node to their shared numbers until ctx ends. Start it when
 // the numbers that only the last agent used are released.
 func (s *Sharing) RunNumbers(ctx context.Context, r Renumberer) {
-	s.cfg.Identities.NarrowBusy(r.InKernel()) // while the store is away too, a new sandbox must get the number of the last one
+	s.cfg.Identities.NarrowBusy(r.InKernel())                      // while the store is away too, a new sandbox must get the number of the last one
 	for _, first := range []chan struct{}{s.listed, s.published} { // the claims may keep this node's numbers
 		select {
 		case <-first:
