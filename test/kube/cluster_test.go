@@ -31,12 +31,6 @@ const (
 	patience = 5 * time.Minute
 )
 
-// The router has the number 1 in a network, and node N has N+1.
-var networks = map[string]struct{ prefix, link, pods, services string }{
-	"ipv4": {"192.0.2.", "/24", "10.244.0.0/16", "10.96.0.0/16"},
-	"ipv6": {"2001:db8::", "/64 nodad", "fd00:244::/56", "fd00:96::/112"},
-}
-
 // cluster is a running cluster. The API server and the scripts run beside the node "node1". The router of the nodes is the outside.
 type cluster struct {
 	*apiserver.Server
@@ -60,6 +54,8 @@ type extras struct {
 	network  string // a script of node/ that connects the pods; empty: Weir does
 	images   string // shell words for the archives that the nodes import; empty: Weir's
 	nftables bool   // kube-proxy has that mode, and not its default iptables
+	subnets  bool   // each node has a subnet of its own, and the router drops the addresses of pods
+	firewall bool   // the nodes drop forwarded packets by default, as with Docker
 	site     site
 }
 
@@ -93,16 +89,6 @@ func newCluster(t *testing.T, netns string, outside *testutils.Netns, families s
 		"OUTSIDE="+c.outside.Path(), "KUBECACHEDIR="+t.TempDir(), "REPORTS="+reports, "NETWORK="+more.network)
 	c.must(`rm -rf "$REPORTS"`)
 	return c
-}
-
-// makeOutside makes the link of the nodes, and their router.
-func (c *cluster) makeOutside() {
-	c.must(`nsenter --net=$OUTSIDE ip link add name wire address 02:00:00:00:00:01 up type bridge mcast_snooping 0`)
-	for _, family := range c.families {
-		require.Contains(c.t, networks, family)
-		n := networks[family]
-		c.must(fmt.Sprintf("nsenter --net=$OUTSIDE ip addr add %s1%s dev wire", n.prefix, n.link))
-	}
 }
 
 // start starts the API server and the first node.
@@ -142,31 +128,17 @@ type node struct {
 	unlink, stop     func() // they may be called again
 }
 
-// port is the name of the node's link in the outside.
-func (n *node) port() string { return fmt.Sprint("node", n.number) }
-
 // newNode connects the next node to the outside.
 func (c *cluster) newNode(netns string) *node {
 	number := c.site.skip + len(c.nodes) + 1
 	n := &node{number: number, name: fmt.Sprint("node", len(c.nodes)+1), dir: c.t.TempDir(), netns: netns}
 	for _, family := range c.families {
-		n.addrs = append(n.addrs, fmt.Sprint(networks[family].prefix, number+1))
+		n.addrs = append(n.addrs, fmt.Sprint(c.subnet(n, family), number+1))
 	}
 	n.env = []string{"NODE=" + n.dir, "NODE_NAME=" + n.name, fmt.Sprint("EVICTS=", c.evicts), fmt.Sprint("DISK=", c.reboots), "NODE_IPS=" + strings.Join(n.addrs, ",")}
 	c.nodes = append(c.nodes, n)
 	c.link(n)
 	return n
-}
-
-func (c *cluster) link(n *node) {
-	script := fmt.Sprintf(`node="nsenter --net=%s"; $node ip link add eth0 address 02:00:00:00:01:%02[2]x type veth peer name node%[2]d netns $OUTSIDE
-		nsenter --net=$OUTSIDE ip link set node%[2]d master wire up; $node ip link set eth0 up; $node ip link set lo up`, n.netns, n.number)
-	for i, family := range c.families {
-		script += fmt.Sprintf("; $node ip addr add %s%s dev eth0; $node ip route add default via %s1", n.addrs[i], networks[family].link, networks[family].prefix)
-	}
-	c.must(script)
-	n.unlink = sync.OnceFunc(func() { c.must("nsenter --net=$OUTSIDE ip link delete " + n.port()) })
-	c.t.Cleanup(n.unlink)
 }
 
 // addNode starts the next node.

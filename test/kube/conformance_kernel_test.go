@@ -24,7 +24,7 @@ var conformanceResult = regexp.MustCompile(`(PASS|FAIL|SKIP): TestSuite/\w+ \(.*
 
 func TestConformance(t *testing.T) {
 	box.Must(t, exec.CommandContext(t.Context(), "./programs.sh", "conformance"))
-	c := startSeveral(t, 2, extras{ // two pods in their node's network have the same ports
+	c := startSeveral(t, 2, os.Getenv("ROUTING"), extras{ // two pods in their node's network have the same ports
 		programs: "agnhost-conformance=/agnhost bash",
 		drops:    true, // the suite takes only a timeout for a denial
 		stays:    true,

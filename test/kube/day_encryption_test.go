@@ -14,7 +14,7 @@ import (
 // Pods that are older than the encryption run through all steps of docs/encryption.md, and none of their traffic may fail.
 func TestEncryptionOnARunningCluster(t *testing.T) {
 	require.Contains(t, os.Getenv("VALUES"), "encryption=off", "node.sh needs it to provide WireGuard; run make test-encryption")
-	d := startDay(t, true, "routing=vxlan")
+	d := startDay(t, true, "")
 	d.rate = 500
 	d.startWorkloads()
 	defer d.check([]check{

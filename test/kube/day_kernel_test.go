@@ -88,11 +88,11 @@ func runDay(t *testing.T, kubeProxy bool) {
 }
 
 func startNodesOfDay(t *testing.T, kubeProxy bool, network string) *day {
-	return startNodesWithRelease(t, kubeProxy, network, os.Getenv("RELEASE"))
+	return startNodesWithRelease(t, kubeProxy, extras{network: network}, os.Getenv("RELEASE"))
 }
 
 // startNodesWithRelease packs the images and starts the nodes. The day has the chart of the release; empty: that of the tree.
-func startNodesWithRelease(t *testing.T, kubeProxy bool, network, release string) *day {
+func startNodesWithRelease(t *testing.T, kubeProxy bool, more extras, release string) *day {
 	d, images := &day{chart: "install/chart"}, t.TempDir()
 	nginx, err := filepath.EvalSymlinks(apiserver.Program("nginx"))
 	require.NoError(t, err, "run make day")
@@ -104,7 +104,10 @@ func startNodesWithRelease(t *testing.T, kubeProxy bool, network, release string
 		d.chart = packRelease(t, release, images)
 	}
 
-	d.cluster = startCluster(t, "ipv4", kubeProxy, extras{reboots: true, stays: true, network: network, images: fmt.Sprintf("%q/*.tar", images)})
+	more.reboots = true
+	more.stays = true
+	more.images = fmt.Sprintf("%q/*.tar", images)
+	d.cluster = startCluster(t, "ipv4", kubeProxy, more)
 	d.addNode()
 	return d
 }

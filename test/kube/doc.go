@@ -2,16 +2,23 @@
 //
 // # What
 //
-// Each of two tests starts a cluster of one node, installs Weir by the commands of docs/kubernetes.md, runs Kubernetes'
-// own NetworkPolicy specs, and uninstalls Weir. One cluster has kube-proxy and a former network plugin; the other has neither.
-// A third test has two nodes without kube-proxy, and rolls a Deployment behind a node port. A fourth runs Kubernetes' own specs of Services on three such nodes.
-// A fifth upgrades the last release to the tree and rolls it back, under the load of the day. They run side by side.
+// The tests of "make test-kube" run side by side, and install Weir by the commands of docs/kubernetes.md or by Helm:
+//
+//	OnTwoSubnets      the manifest on two nodes whose firewalls drop forwarded packets, behind a router that drops the addresses
+//	                  of pods; a rollout behind a node port, and Kubernetes' own NetworkPolicy specs
+//	TwoKubelets       the same steps on one link, with native routing and without kube-proxy
+//	BesideKubeProxy   one node that has a former network plugin
+//	WithoutKubeProxy  one node, with the NetworkPolicy specs
+//	ServiceSpecs      Kubernetes' own specs of Services on three subnets, without kube-proxy
+//	Upgrade           from the last release, under the load of the day and with outside clients; then a node joins. There are four:
+//	                  UpgradeByHelm, which also rolls back, and UpgradeByManifest, each OfANativeCluster and OfATunnelCluster
+//
 // These variables of make or of the environment change a run:
 //
 //	FOCUS     regular expression for the names of the specs, or "three" or "dozen"; default: all 48 that need no SCTP
-//	CLUSTER   BesideKubeProxy, WithoutKubeProxy, TwoKubelets, ServiceSpecs or Rollback; default: all
+//	CLUSTER   one of the names above; default: all
 //	PROCS     number of specs that run at the same time in each cluster; default 4
-//	ROUTING   of several nodes: vxlan (default) or native
+//	ROUTING   of several nodes without kube-proxy: vxlan or native
 //	FAMILIES  of the cluster without kube-proxy: ipv4,ipv6 (default), ipv6,ipv4, ipv4 or ipv6
 //
 // "make test-newest" repeats these tests and the month of chained mode with the Kubernetes that upstream/go.mod names.
@@ -30,7 +37,7 @@
 //	FORM      short: three minutes, with small tables; default: 20 minutes, with the chart's defaults
 //	CLUSTER   BesideKubeProxy or WithoutKubeProxy; default: both, side by side
 //	RELEASE   a commit of test/compat/releases.txt, whose chart and programs replace those of the tree
-//	VALUES    more values of the chart, such as routing=vxlan. With
+//	VALUES    more values of the chart, such as routing=native. With
 //	          encryption=wireguard,podCIDRs={10.244.0.0/16}, the day also rotates the keys
 //
 // "make test-encryption" follows docs/encryption.md on a running cluster, under the load of the day.

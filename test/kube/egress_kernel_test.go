@@ -26,7 +26,7 @@ const (
 
 // TestEgressGuide follows the page on two kubelets, and adds failover before the way back.
 func TestEgressGuide(t *testing.T) {
-	c := startSeveral(t, 2, extras{})
+	c := startSeveral(t, 2, os.Getenv("ROUTING"), extras{})
 	sources := c.startPartner()
 	c.Apply(fmt.Sprintf(`{apiVersion: v1, kind: Pod, metadata: {name: billing, labels: {app: billing}},
   spec: {nodeName: node1, containers: [{name: c, image: %q}]}}`, agnhost))

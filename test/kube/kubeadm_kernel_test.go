@@ -89,10 +89,10 @@ func (k *kubeadmCluster) join() {
 	k.guest.Run(k.t, k.must(`kubeadm token create --kubeconfig "$KUBECONFIG" --print-join-command 2>"$REPORTS/token.log"`))
 }
 
-// installChart leaves only the guest for the operator and the relay. It chooses the tunnel, which has routing rules.
+// installChart leaves only the guest for the operator and the relay.
 func (k *kubeadmCluster) installChart() {
 	k.must(`kubectl cordon node1
-		helm install weir install/chart -n kube-system --set kubeProxy=false,apiServer.host=$API_SERVER,routing=vxlan,relay.enabled=true`)
+		helm install weir install/chart -n kube-system --set kubeProxy=false,apiServer.host=$API_SERVER,relay.enabled=true`)
 	k.await("kubectl -n kube-system rollout status deployment,daemonset --timeout=4m")
 }
 

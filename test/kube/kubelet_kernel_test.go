@@ -24,7 +24,6 @@ func TestTheManifestBesideKubeProxy(t *testing.T) {
 	c.checkPods()
 	c.migrate()
 	c.checkPortsOfTheNode()
-	c.runSpecs()
 	c.uninstall()
 	c.must("kubectl delete -f install/weir.yaml")
 	assert.Equal(t, "05-former.conflist\n", c.must(`ls "$NODE/root/etc/cni/net.d"`))
@@ -53,7 +52,7 @@ func TestTheChartWithoutKubeProxy(t *testing.T) {
 	c.checkPortsOfTheNode()
 	c.Apply(fmt.Sprintf(policy, ""))
 
-	// The specs wait for each silent denial. The other cluster runs them with the default.
+	// The specs wait for each silent denial. The cluster on two subnets runs them with the default.
 	c.must(weir + "config set deny-response reject")
 	c.eventually(connect("stranger", service("web", 80)) + " 2>&1 | grep REFUSED")
 	c.runSpecs()

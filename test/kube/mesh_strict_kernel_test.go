@@ -20,7 +20,7 @@ const (
 )
 
 func TestMeshBehindAFirewallWithADefaultDeny(t *testing.T) {
-	g := &meshGuide{mesh: startMeshWithChart(t, extras{}, "install/chart", "routing=vxlan")}
+	g := &meshGuide{mesh: startMeshWithChart(t, extras{}, "install/chart", "")}
 	g.openShops()
 	g.passOnly(passAPI + passProbes)
 	g.aJoinThatWouldHalveAServiceAsks()

@@ -26,10 +26,14 @@ var leftOut = map[string]string{
 func TestServiceSpecs(t *testing.T) {
 	out, err := exec.CommandContext(t.Context(), "./programs.sh", "services").CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	c := startSeveral(t, 3, extras{ // one spec needs three
+	more := extras{
 		programs: "agnhost-services=/agnhost dash=/bin/sh bash curl wget nc.openbsd=/bin/nc",
 		evicts:   true,
-	})
+	}
+	if os.Getenv("ROUTING") != "native" {
+		more = ordinaryNetwork(more)
+	}
+	c := startSeveral(t, 3, os.Getenv("ROUTING"), more) // one spec needs three
 	c.serveNames()
 	focus, skip, specs := os.Getenv("FOCUS"), []string{}, 0
 	if focus == "" {

@@ -5,6 +5,7 @@ package kube
 import (
 	"cmp"
 	"fmt"
+	"net"
 	"os"
 	"testing"
 
@@ -12,8 +13,39 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// The installation has no values, on a network that carries nothing but the nodes' own packets.
+func TestTheManifestOnTwoSubnets(t *testing.T) {
+	c := startCluster(t, "ipv4,ipv6", true, ordinaryNetwork(extras{}))
+	c.addNode()
+	c.follow("With kube-proxy")
+	c.eventually("bin/weir status --all-nodes")
+	c.requireRouting("vxlan")
+	c.requireConnectivity()
+	c.checkWayOut()
+	c.rollBehindANodePort()
+	c.runSpecs()
+	t.Log(c.must("bin/weir status --all-nodes"))
+
+	c.uninstall()
+	assert.NotContains(t, c.must("iptables -S; ip6tables -S"), "weir")
+}
+
+// checkWayOut lets a pod of each node reach the router.
+func (c *cluster) checkWayOut() {
+	for _, n := range c.nodes {
+		c.must(fmt.Sprintf(`kubectl run on-%[1]s --image=%[2]s --overrides='{"spec": {"nodeName": "%[1]s", "terminationGracePeriodSeconds": 1}}'
+			%[3]s on-%[1]s`, n.name, agnhost, awaitPods))
+		for _, family := range c.families {
+			c.must(fmt.Sprintf("kubectl exec on-%s -- ping -c1 -W10 %s1", n.name, networks[family].prefix))
+		}
+		c.must("kubectl delete --wait=false pod on-" + n.name)
+	}
+}
+
 func TestTwoKubelets(t *testing.T) {
-	c := startSeveral(t, 2, extras{})
+	routing := cmp.Or(os.Getenv("ROUTING"), "native")
+	c := startSeveral(t, 2, routing, extras{firewall: true})
+	c.requireRouting(routing)
 	c.checkConnectivity()
 	c.rollBehindANodePort()
 	c.runSpecs()
@@ -22,13 +54,13 @@ func TestTwoKubelets(t *testing.T) {
 	c.uninstall()
 }
 
-// startSeveral starts nodes with Weir in place of kube-proxy.
-func startSeveral(t *testing.T, nodes int, more extras) *cluster {
+// startSeveral starts nodes with Weir in place of kube-proxy. An empty routing is the chart's default.
+func startSeveral(t *testing.T, nodes int, routing string, more extras) *cluster {
 	c := startCluster(t, "ipv4,ipv6", false, more)
 	for len(c.nodes) < nodes {
 		c.addNode()
 	}
-	values := "routing=" + cmp.Or(os.Getenv("ROUTING"), "vxlan")
+	values := "routing=" + cmp.Or(routing, "auto")
 	if !more.drops {
 		values += ",agent.settings.deny-response=reject"
 	}
@@ -39,9 +71,13 @@ func startSeveral(t *testing.T, nodes int, more extras) *cluster {
 	return c
 }
 
+func (c *cluster) requireConnectivity() {
+	require.Equal(c.t, "20 of 20 connections had the right result\n", c.must("PATH= bin/weir check connectivity"))
+}
+
 // checkConnectivity runs the check on a healthy cluster, and then with a fault of the network and a policy.
 func (c *cluster) checkConnectivity() {
-	require.Equal(c.t, "20 of 20 connections had the right result\n", c.must("PATH= bin/weir check connectivity"))
+	c.requireConnectivity()
 	c.Apply(`{apiVersion: cilium.io/v2, kind: CiliumClusterwideNetworkPolicy, metadata: {name: fault},
   spec: {endpointSelector: {}, enableDefaultDeny: {egress: false}, egressDeny: [{toPorts: [{ports: [{port: "8081", protocol: TCP}]}]}]}}`)
 	out := c.must(`nsenter --net=$OUTSIDE nft 'table bridge fault { chain c { type filter hook forward priority 0
@@ -62,7 +98,12 @@ func (c *cluster) rollBehindANodePort() {
 {apiVersion: v1, kind: Service, metadata: {name: rolling},
   spec: {type: NodePort, ipFamilyPolicy: RequireDualStack, selector: {app: rolling}, ports: [{port: 80, nodePort: 30080}]}}`, agnhost))
 	const ask = `nsenter --net=$OUTSIDE curl -gs -m10 -H 'Connection: close' -w '%{http_code}\n' -o /dev/null`
-	const urls = " http://{192.0.2.2,192.0.2.3,[2001:db8::2],[2001:db8::3]}:30080"
+	var urls string
+	for _, n := range c.nodes {
+		for _, addr := range n.addrs {
+			urls += " 'http://" + net.JoinHostPort(addr, "30080") + "'"
+		}
+	}
 	c.must("kubectl rollout status deployment/rolling")
 	c.eventually("for url in" + urls + "; do " + ask + " $url; done")
 	out := c.must(`cd "$REPORTS"; touch rolling

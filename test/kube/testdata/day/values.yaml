@@ -29,6 +29,10 @@ workloads:
     tls secure.example.test 2, denied-tls secure.example.test 2, "dns {{ if .Values.chained }}secure.example.test{{ else }}db{{ end }} 2"]}
 - {stage: clients, name: partner2, role: partner, node: node2, flows: *proxied}
 
+- {stage: node3, name: web3, role: web, node: node3, ready: {httpGet: {port: 8000}}}
+- {stage: node3, name: client3, role: client, node: node3, flows: [udp echo1 10, udp echo2 10, session db 5, http web 10]}
+- {stage: node3, name: stranger3, role: stranger, node: node3, flows: [denied-udp echo1 20, denied-tcp db 5]}
+
 - {stage: hook, name: hooked, role: client, node: node2, hook: [login db 1], flows: [session db 5]}
 
 # Each Service has count ports from port on. If one has a backend on node2, add it to servedByNode2 in the test.

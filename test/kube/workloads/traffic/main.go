@@ -1,8 +1,10 @@
 // Command traffic is the program of the clients of "make day". Each argument is a flow, "KIND SERVICE NUMBER"; see kinds.
-// The results go to /results/POD.jsonl, where they outlive the pod. The program ends when all its flows have ended.
+// The results go to /results/POD.jsonl, where they outlive the pod; RESULTS names another folder.
+// The program ends when all its flows have ended.
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"log"
@@ -33,7 +35,8 @@ type flow struct {
 }
 
 func main() {
-	file, err := os.OpenFile("/results/"+os.Getenv("HOSTNAME")+".jsonl", os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
+	folder := cmp.Or(os.Getenv("RESULTS"), "/results")
+	file, err := os.OpenFile(folder+"/"+os.Getenv("HOSTNAME")+".jsonl", os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
 	if err != nil {
 		log.Fatal(err)
 	}
