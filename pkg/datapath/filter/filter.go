@@ -264,10 +264,11 @@ func Keep(ctx context.Context, s State) ([]Rule, error) {
 		}
 	}
 
-	// A late rule stays while it is wanted, because iptables would remove the first of two equal rules.
+	// In iptables-legacy, a late rule stays while it is wanted, because that tool would remove the first of two equal rules.
 	if len(errs) == 0 {
 		for _, r := range s.Ours {
-			if r.early() || !slices.ContainsFunc(wanted, r.same) {
+			isReplaced := r.early() || (r.late() && r.Chain.nft())
+			if isReplaced || !slices.ContainsFunc(wanted, r.same) {
 				errs = append(errs, r.remove(ctx))
 			}
 		}

@@ -182,6 +182,9 @@ func TestOurRulesBehindANewFinalRuleAreReplacedAndWithdrawn(t *testing.T) {
 			require.NoError(t, err)
 			require.Len(t, made, 2)
 			require.Empty(t, look(t).Lacking())
+			if strings.HasSuffix(tool, "nft") {
+				require.Equal(t, []string{"ACCEPT", "ACCEPT", "DROP"}, targets(t, tool))
+			}
 
 			require.NoError(t, Withdraw(t.Context(), look(t)))
 			require.Equal(t, []string{"DROP"}, targets(t, tool))
