@@ -135,7 +135,7 @@ func (u upgradeTrial) startOutsideClients() {
 	args := []string{"--net=" + u.outside.Path(), apiserver.Program("traffic")}
 	for _, n := range u.nodes {
 		addr := n.addrs[0]
-		u.eventually(fmt.Sprintf(`nsenter --net=%s iptables -t nat -S KUBE-NODEPORTS | grep -c public- | grep -x 3
+		u.eventually(fmt.Sprintf(`for name in web db echo; do nsenter --net=%s iptables -t nat -S KUBE-NODEPORTS | grep public-$name; done
 			nsenter --net=$OUTSIDE curl -fsS -m5 http://%s:30080`, n.netns, addr))
 		args = append(args, "http "+addr+" 20", "udp "+addr+" 20", "session "+addr+" 5")
 	}
