@@ -145,8 +145,8 @@
       cause: The node lost its default route.
       next: Check `ip route` and the uplink.
     - code: packet-filter
-      cause: A firewall, such as Docker's or ufw, drops forwarded packets.
-      next: Set `accept-forward`, or run the commands in the warning.
+      cause: Weir cannot open a firewall that drops forwarded packets.
+      next: Follow the warning.
     - code: host-software
       cause: A network manager, firewall, security module or kube-proxy may disturb Weir.
       next: Run the command in the warning; `weir-agent preflight` checks again.
