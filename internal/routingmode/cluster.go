@@ -120,7 +120,7 @@ func (a *Agent) tryToAgree(ctx context.Context) error {
 
 	own := a.Choice
 	if own.Mode == "" {
-		own, err = a.byAge(ctx, shared.CreationTimestamp)
+		own, err = a.byAge(ctx, shared.ObjectMeta)
 		if err != nil {
 			return err
 		}
@@ -135,17 +135,21 @@ func (a *Agent) tryToAgree(ctx context.Context) error {
 	return nil
 }
 
-// byAge returns the default of the release that was installed first. created is the time of the
-// ConfigMap, and zero if it is missing. Both times are by the API server's clock.
-func (a *Agent) byAge(ctx context.Context, created metav1.Time) (Choice, error) {
+// byAge returns the default of the release that was installed first. configMap is empty if it is missing.
+func (a *Agent) byAge(ctx context.Context, configMap metav1.ObjectMeta) (Choice, error) {
 	daemonSets := k8s.At[metav1.PartialObjectMetadata](a.Client, "/apis/apps/v1/namespaces/"+a.Namespace+"/daemonsets")
 	agents, err := daemonSets.Get(ctx, daemonSetName)
 	switch {
 	case k8s.NotFound(err):
 	case err != nil:
 		return Choice{}, err
-	case created.IsZero(), created.Sub(agents.CreationTimestamp.Time) > installTime:
+	case configMap.UID == "", createdAfter(configMap, agents.ObjectMeta) > installTime:
 		return Choice{Mode: Native, Guessed: true}, nil
 	}
 	return Choice{Mode: VXLAN}, nil
+}
+
+// createdAfter returns how long after b the API server has created a. Every node gets the same result, whatever its clock says.
+func createdAfter(a, b metav1.ObjectMeta) time.Duration {
+	return a.CreationTimestamp.Sub(b.CreationTimestamp.Time)
 }

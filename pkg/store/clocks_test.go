@@ -13,13 +13,14 @@ import (
 
 // An object in a store has the times of the machine that wrote it. So neither agent nor operator
 // may read one, and Weir's own entries have none. A time may be set, and compared with nil.
-// Two objects may be ordered by their creation, because every reader gets the same order whatever its clock says.
+// The creations of two objects may be compared, because every reader gets the same result whatever its clock says.
 // For that the time may be copied to a field of the same name, whose reads are found here too.
 func TestNoCodeComparesTheClocksOfTwoMachines(t *testing.T) {
 	const names = `(?i:(creation|deletion|last|first)Timestamp|(lastTransition|lastHeartbeat|lastProbe|lastUpdate|renew|acquire|start|event)Time)`
 	read := regexp.MustCompile(`(\.(Get)?` + names + `\b|"` + names + `"[,)\]])( [!=]= nil| = )?`)
 	stored := regexp.MustCompile("(time|metav1)\\.(Micro)?Time\\b.*`json:|\\.Unix(Milli|Micro|Nano)?\\(\\)|time\\.RFC")
-	ordering := strings.NewReplacer("a.CreationTimestamp.Compare(b.CreationTimestamp.Time)", "", "CreationTimestamp: from.CreationTimestamp,", "")
+	ordering := strings.NewReplacer("a.CreationTimestamp.Compare(b.CreationTimestamp.Time)", "", "a.CreationTimestamp.Sub(b.CreationTimestamp.Time)", "",
+		"CreationTimestamp: from.CreationTimestamp,", "")
 	reads := func(line string) bool {
 		found := read.FindStringSubmatch(ordering.Replace(line))
 		return found != nil && found[len(found)-1] == "" && !strings.Contains(line, "jsonPath:") // a column of kubectl
