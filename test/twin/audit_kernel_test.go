@@ -108,7 +108,7 @@ func (r *trial) requireAllWork(phase string) {
 			c.seen = observations{}
 			assert.NoError(r.twin.t, r.netns(c.client.name).Do(func() error { c.talk(phase); return nil }))
 			for s, results := range c.seen {
-				if s.what != sourceAddress && !slices.Equal(results, []string{works}) {
+				if !s.describesSource() && !slices.Equal(results, []string{works}) {
 					r.twin.t.Errorf("%s %s, by way %d of %s: %q", s.what, phase, s.way+1, c.scenario, results)
 				}
 			}

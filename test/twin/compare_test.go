@@ -40,6 +40,11 @@ type subject struct {
 	way        int
 }
 
+// describesSource reports whether the results say what the server saw of its client, and not whether a call worked.
+func (s subject) describesSource() bool {
+	return s.what == sourceAddress || s.what == portClass || s.what == keptPort
+}
+
 // observations has the different results for each subject.
 type observations map[subject][]string
 
@@ -164,7 +169,7 @@ var intended = map[string]func(difference) bool{
 		sharesPort := len(d.ways) > 1 && (d.bound || d.transport == unconnectedUDP)
 		toNodeSocket := !d.mode.hasKubeProxy() && d.backends[0].isNode() && slices.ContainsFunc(d.ways, func(w way) bool { return w.balanced() && w != clusterIP })
 		switch {
-		case !sharesPort || d.what == sourceAddress:
+		case !sharesPort || d.describesSource():
 			return false
 		case d.transport == tcp:
 			return d.fromNodeSocket() && d.weir == syscall.EADDRNOTAVAIL.Error()
@@ -176,7 +181,7 @@ var intended = map[string]func(difference) bool{
 	"Dead servers under HTTP and TLS rules": func(d difference) bool {
 		way := d.ways[d.way]
 		fromOutside := d.client.node == 0 || d.client.isNode() && way.balanced() && way != clusterIP
-		return fromOutside && slices.Contains([]condition{refusing, silent, dying}, d.condition) && (d.rule == httpRule || d.rule == tlsRule) && d.what != sourceAddress
+		return fromOutside && slices.Contains([]condition{refusing, silent, dying}, d.condition) && (d.rule == httpRule || d.rule == tlsRule) && !d.describesSource()
 	},
 	"One port for two addresses, beside portmap": nil,
 	"Swapped fragments":                          nil,
