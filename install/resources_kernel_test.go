@@ -62,7 +62,7 @@ func TestNoDefaultRequestOfAnyContainerExceedsItsLimit(t *testing.T) {
 	limited := map[string]bool{}
 	for _, parts := range []string{
 		"chained.enabled=true,chained.uninstallHook=always,ui.enabled=true",
-		"loadBalancer.enabled=true,identityStore=etcd,agent.settings.etcd-endpoints={https://192.0.2.1}",
+		"loadBalancer.enabled=true,identityStore=etcd,agent.settings.etcd-endpoints={https://192.0.2.1:2379}",
 	} {
 		out, err := render(t, limitEveryPart(t, "{cpu: 1m, memory: 1Mi}"), "--set="+parts)
 		require.NoError(t, err, out)

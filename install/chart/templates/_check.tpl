@@ -67,7 +67,7 @@ Each part below prints one line for each problem.
   {{- $give := "" }}
   {{- $parsed := $text }}
   {{- if not $type }}
-{{ $name }}: no such setting; see https://weirnet.github.io/weir/settings/
+{{ $name }}: no such setting; see https://weirnet.github.io/weir/settings/#settings-of-the-agent
   {{- else if or (kindIs "map" $value) (and (kindIs "slice" $value) (ne (toJson $value) (toJson (toStrings $value)))) }}
     {{- $give = "a single value or a list of strings" }}
   {{- else if eq $type "stringSlice" }}

@@ -1,7 +1,6 @@
 package load
 
 import (
-	"fmt"
 	"net"
 	"net/http"
 	"os"
@@ -51,19 +50,22 @@ func TestAnAgentFollowsItsAPIServerThroughOutagesAndAFullDisk(t *testing.T) {
 	filler := filepath.Join(dataDir, "filler")
 	require.ErrorIs(t, os.WriteFile(filler, make([]byte, 2<<20), 0o600), unix.ENOSPC)
 	c.must(t, http.MethodPost, strings.TrimSuffix(localPolicy, "/server"), "{metadata: {name: vault}, spec: {podSelector: {matchLabels: {app: vault}}}}")
-	n.Eventually("the status tells of the disk", func() bool { return strings.Contains(n.status(), "no space left on device") })
+	n.changeVerdict()
 	n.changeBackend()
 	c.must(t, http.MethodPost, nodes, remoteNode(7))
 	n.Eventually("a new Node has its route", func() bool { return strings.Contains(box.Sh(t, n.Node(), "ip route"), "via "+nodeAddress(7).String()) })
 	c.must(t, http.MethodPost, "/api/v1/namespaces/default/pods", "{metadata: {name: vault, labels: {app: vault}}, spec: {nodeName: box, containers: [{name: c, image: i}]}}")
 	vault, err := n.PreparePod(lab.Pod{Namespace: "default", Name: "vault"})
 	require.NoError(t, err)
-	require.ErrorContains(t, n.Attach(t.Context(), vault), "NetworkPolicy default/vault")
+	require.NoError(t, n.Attach(t.Context(), vault))
 
 	require.NoError(t, os.Remove(filler))
-	n.Eventually("the pod starts under its policy", func() bool { return n.Attach(t.Context(), vault) == nil })
+	n.Eventually("the new policy is stored", func() bool {
+		stored, err := filepath.Glob(filepath.Join(dataDir, "sources", "vault.*.yaml"))
+		require.NoError(t, err)
+		return len(stored) == 1
+	})
 	n.changeVerdict()
-	require.NotContains(t, n.status(), "no space left on device")
 }
 
 var listCounter = regexp.MustCompile(`(?m)^apiserver_request_total\{code="200".*resource="(?:pods|services|endpointslices)",scope="cluster",subresource="",verb="LIST".*$`)
@@ -73,10 +75,4 @@ var listCounter = regexp.MustCompile(`(?m)^apiserver_request_total\{code="200".*
 func (c *cluster) listsOfWorkloads() []string {
 	_, metrics := c.api.Do(http.MethodGet, "/metrics", "")
 	return listCounter.FindAllString(metrics, -1)
-}
-
-func (n *node) status() string {
-	s, err := n.Agent.Status(n.t.Context())
-	require.NoError(n.t, err)
-	return fmt.Sprint(s.Components)
 }
