@@ -3,6 +3,8 @@ package laptop
 import (
 	"encoding/json"
 	"fmt"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -188,6 +190,7 @@ func (s *enforced) lateStartNamesRows(t *testing.T) {
 	client, node := s.deploy(t, 0, "blog", "early"), s.Boxes[1]
 	box.Sh(t, node.Node(), "nft 'table ip cut { chain out { type filter hook output priority 0; tcp dport 6443 reject with tcp reset; }; }'")
 	require.NoError(t, node.StopAgent())
+	require.NoError(t, os.Remove(filepath.Join(node.Dir(), "run", "state", "api-server.json.gz"))) // as after a crash
 	require.NoError(t, node.StartAgent())
 
 	require.False(t, s.reaches(client, s.db.Addresses[0]))

@@ -111,11 +111,11 @@ func (s *site) fragmentedFirstDatagram(backend end) {
 func (s *site) evictTranslations(node int) {
 	outer, err := ebpf.LoadPinnedMap(filepath.Join(s.Boxes[node].Record.BPFRoot, "maps/weir_svcflows"), nil)
 	require.NoError(s, err)
-	defer outer.Close()
+	defer func() { require.NoError(s, outer.Close()) }()
 
 	var table *ebpf.Map
 	require.NoError(s, outer.Lookup(uint32(0), &table))
-	defer table.Close()
+	defer func() { require.NoError(s, table.Close()) }()
 
 	evicted := 0
 	for key := make([]byte, table.KeySize()); table.NextKey(nil, &key) == nil; evicted++ {

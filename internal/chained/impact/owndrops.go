@@ -91,17 +91,18 @@ func (o OwnDrops) disruptionOf(e owndrops.Entry) gen.Disruption {
 
 func (o OwnDrops) adviceFor(k owndrops.Key, p owndrops.Packet) string {
 	exempt := fmt.Sprintf("run weir endpoint enforcement pod-name:%s/%s never --live --node %s", k.Namespace, p.Pod, o.Node)
-	kind, name, _ := strings.Cut(k.Workload, "/")
 
 	switch {
 	case k.Poses:
 		return "the address is that of a node or of another pod, so enforcing any namespace cuts this; let the pod masquerade, or " + exempt
 	case !k.IsOfForeignAddress() || !p.Near.IsValid():
 		return "keep the namespace in audit, or " + exempt
-	case slices.Contains(routerpod.Kinds, strings.ToLower(kind)):
+	}
+
+	name := p.Pod
+	kind, _, _ := strings.Cut(k.Workload, "/")
+	if slices.Contains(routerpod.Kinds, strings.ToLower(kind)) {
 		name = strings.ToLower(k.Workload)
-	default:
-		name = p.Pod
 	}
 	return fmt.Sprintf("if the pod routes for others, add %s/%s=PREFIX to agent.settings.router-pods", k.Namespace, name)
 }
