@@ -35,6 +35,7 @@ type month struct {
 
 	transcript      *os.File // the user's commands with their output
 	commands, words int      // of the present step
+	weirOutput      string   // all that the commands of weir have printed
 }
 
 func TestChainedMonthWithIsolatedNamespaces(t *testing.T) {
@@ -43,6 +44,7 @@ func TestChainedMonthWithIsolatedNamespaces(t *testing.T) {
 	m.transcript, err = os.Create(filepath.Join(m.reports, "transcript.txt"))
 	require.NoError(t, err)
 	defer func() { assert.NoError(t, m.transcript.Close()) }()
+	defer m.reportWeirOutput()
 
 	m.startWorkloads()
 	for _, step := range []struct {
@@ -78,6 +80,12 @@ func TestChainedMonthWithIsolatedNamespaces(t *testing.T) {
 	m.checkCalls("the end")
 }
 
+// reportWeirOutput logs how much the user had to read, and keeps the text.
+func (m *month) reportWeirOutput() {
+	m.t.Logf("weir printed %d words", len(strings.Fields(m.weirOutput)))
+	assert.NoError(m.t, os.WriteFile(filepath.Join(m.reports, "weir-output.txt"), []byte(m.weirOutput), 0o644))
+}
+
 func (m *month) note(format string, args ...any) {
 	_, err := fmt.Fprintf(m.transcript, format, args...)
 	require.NoError(m.t, err)
@@ -96,6 +104,9 @@ func (m *month) userTries(command string) (string, error) {
 	words := len(strings.Fields(out))
 	m.commands++
 	m.words += words
+	if strings.HasPrefix(command, "weir ") {
+		m.weirOutput += out
+	}
 
 	m.note("$ %s\n%s(%d words, error: %v)\n\n", command, out, words, err)
 	return out, err
