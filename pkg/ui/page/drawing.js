@@ -2,7 +2,7 @@
 import { useMemo, useState } from "./lib/hooks.js";
 import { CardFace, classOf, shortPort } from "./card.js";
 import { count, html } from "./common.js";
-import { edgeName, isUrgent, outcomes, worstOf } from "./graph.js";
+import { edgeName, isUrgent, outcomes, outcomesOf, worstOf } from "./graph.js";
 import { arrowLink, arrowName, scopeLink } from "./links.js";
 import { boxAround, cardHeight, cardWidth, near, placeOf } from "./places.js";
 import { routesOf } from "./routes.js";
@@ -31,13 +31,15 @@ const partsOf = (arrow) => outcomes.flatMap((outcome) => {
 
 /**
  * Returns the urgent and the wanted labels that find a place clear of the cards and of each other. The first lines choose first.
+ * Beside an urgent label, those of the arrow's other outcomes are wanted too.
  * @type {(lines: Line[], cards: Point[], isWanted: (part: Part) => boolean) => {arrow: Arrow, parts: Part[], spot: Point}[]}
  */
 function labelsOf(lines, cards, isWanted) {
   const taken = cards.map((p) => ({ ...p, width: cardWidth + 10, height: cardHeight }));
   return lines.flatMap(({ arrow, points }) => {
     const all = partsOf(arrow);
-    for (const parts of [all.filter((p) => isUrgent(p.outcome) || isWanted(p)), all.filter((p) => isUrgent(p.outcome))]) {
+    const urgent = all.filter((p) => isUrgent(p.outcome));
+    for (const parts of [urgent.length > 0 ? all : all.filter(isWanted), urgent]) {
       const width = parts.reduce((sum, p) => sum + 14 + 7.7 * p.text.length, 0);
       const isFree = (/** @type {Point} */ p) => !taken.some((box) => near(box, p, (box.width + width) / 2, (box.height + labelHeight) / 2));
       const spot = parts.length > 0 && points.find(isFree);
@@ -59,6 +61,7 @@ function Port({ arrow, part: { outcome, edges, text }, selection }) {
 
 /**
  * The keyboard reaches the connections by the list, so the arrows are only for the pointer.
+ * The other outcomes of an arrow lie beneath its worst one, and show between its dashes.
  * @param {{lines: Line[], toneOf: (arrow: Arrow) => string}} props the worst lines first; they are drawn on top
  */
 const Arrows = ({ lines, toneOf }) => html`<svg width="1" height="1" aria-hidden="true">
@@ -67,6 +70,7 @@ const Arrows = ({ lines, toneOf }) => html`<svg width="1" height="1" aria-hidden
   ${[...lines].reverse().map(({ arrow, outcome, path }) => html`
     <a key=${arrow.id} href=${arrowLink(arrow)} tabindex="-1">
       <title>${arrowName(arrow)}</title>
+      ${outcomesOf(arrow).slice(1).reverse().map((other) => html`<path class="beneath ${other} ${toneOf(arrow)}" d=${path} />`)}
       <path class="arrow ${outcome} ${toneOf(arrow)}" d=${path} marker-end="url(#${outcome})" />
       <path class="target" d=${path} />
     </a>`)}

@@ -3,9 +3,10 @@ import { fullName } from "./common.js";
 
 /**
  * @typedef {{namespace: string, name: string}} Workload
- * @typedef {"cut" | "denied" | "unjudged" | "audit" | "allowed" | "closed"} Outcome
- *   cut and unjudged are about unapplied files, and closed is a denial that needs no action
+ * @typedef {"cut" | "denied" | "unjudged" | "unknown" | "audit" | "allowed" | "closed"} Outcome
+ *   cut and unjudged are about unapplied files, unknown lacks the verdict of one end, and closed is a denial that needs no action
  * @typedef {{source: Workload, destination: Workload, port: string, outcome: Outcome, flow: string, kind?: string, note?: string, recorded?: Outcome}} Edge
+ *   It has one outcome. If the addresses, families or requests of a pair and a port differ, each outcome has an edge of the same name.
  *   kind says why it is routine, and note follows its port in the list
  * @typedef {{edge: Edge, on: Workload, letter: string}} Mark a routine edge that is a letter on the card of one end
  * @typedef {{namespace?: string, workload?: string}} Scope
@@ -28,9 +29,9 @@ const unknownPods = "(unknown pods)";
 const unknownPodName = /^(unknown|unknown-pod|unknown-peer-pod|init|identity \d+)$/;
 
 /** @type {Outcome[]} */
-export const outcomes = ["cut", "denied", "unjudged", "audit", "allowed", "closed"];
+export const outcomes = ["cut", "denied", "unjudged", "unknown", "audit", "allowed", "closed"];
 
-const noEdges = { cut: 0, denied: 0, unjudged: 0, audit: 0, allowed: 0, closed: 0 };
+const noEdges = { cut: 0, denied: 0, unjudged: 0, unknown: 0, audit: 0, allowed: 0, closed: 0 };
 
 export const alphabetical = new Intl.Collator("en", { numeric: true }).compare;
 
@@ -61,9 +62,14 @@ export const holds = ({ namespace, workload }, w) => !namespace || (namespaceOf(
 
 /**
  * The menu is about the present, so an edge that unapplied files would change also has its recorded verdict.
+ * "allowed" finds all that can pass.
  * @type {(e: Edge, verdict?: string) => boolean}
  */
-export const hasVerdict = (e, verdict) => !verdict || e.outcome == verdict || e.recorded == verdict;
+export function hasVerdict(e, verdict) {
+  const present = e.recorded ?? e.outcome;
+  if (verdict == "allowed") return ["allowed", "audit", "unknown"].includes(present);
+  return !verdict || e.outcome == verdict || present == verdict;
+}
 
 /** @type {(scope: Scope, e: Edge) => boolean} */
 export const touches = (scope, e) => holds(scope, e.source) || holds(scope, e.destination);
@@ -74,8 +80,20 @@ export const isPseudo = (namespace = "") => [outside, nodes, unknownPods].includ
 /** @type {(outcome: Outcome) => boolean} whether it may need action */
 export const isUrgent = (outcome) => outcome != "allowed" && outcome != "closed";
 
+/** @type {(arrow: Arrow) => Outcome[]} all that it holds, the worst first */
+export const outcomesOf = (arrow) => outcomes.filter((o) => arrow.edges.some((e) => e.outcome == o));
+
 /** @type {(arrow: Arrow) => Outcome} */
-export const worstOf = (arrow) => outcomes.find((o) => arrow.edges.some((e) => e.outcome == o)) ?? "allowed";
+export const worstOf = (arrow) => outcomesOf(arrow)[0];
+
+/**
+ * Returns the edge that an address has selected. Its name outlasts a change of its outcome.
+ * @type {(edges: Edge[], now: Record<string, string>) => Edge | undefined}
+ */
+export function chosenOf(edges, now) {
+  const named = now.flow ? edges.filter((e) => edgeName(e) == now.edge) : [];
+  return named.find((e) => e.flow == now.flow) ?? named[0];
+}
 
 /**
  * Returns the card of an end. A peer of one workload, a node and an outside host have one card as a client and

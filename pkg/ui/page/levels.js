@@ -6,7 +6,7 @@ import { html, link } from "./common.js";
 import { Connections } from "./connections.js";
 import { Mode } from "./coverage.js";
 import { Drawing } from "./drawing.js";
-import { cardFor, edgeName, graphOf, hasVerdict, worstOf } from "./graph.js";
+import { cardFor, chosenOf, graphOf, hasVerdict } from "./graph.js";
 import { scopeLink, scopeOf } from "./links.js";
 import { Matrix, symbols } from "./matrix.js";
 import { boxAround, extend, pointsOf } from "./places.js";
@@ -60,7 +60,7 @@ function layoutOf(visit, graph, chosen) {
 
 /** @type {(graph: Graph, scope: Scope, now: Record<string, string>) => Selection} */
 function selectionOf(graph, scope, now) {
-  const edge = now.flow ? graph.edges.find((e) => edgeName(e) == now.edge) : undefined;
+  const edge = chosenOf(graph.edges, now);
   if (!edge) {
     const arrow = graph.arrows.find((a) => a.id == now.arrow);
     return { arrow, cards: arrow ? [arrow.from, arrow.to] : [] };
@@ -83,9 +83,13 @@ function Legend({ graph, facts, staged, isMatrix }) {
   /** @type {(outcome: Outcome, text: string, title?: string) => unknown} */
   const key = (outcome, text, title) => html`<span class="${outcome} ${isMatrix ? "" : "line"}" title=${title}>${isMatrix && `${symbols[outcome]} `}${text}</span>`;
 
+  const has = (/** @type {Outcome} */ outcome) => graph.cards.some((c) => c[outcome] > 0);
+
   return html`<div class="legend">
-    ${key("allowed", "allowed")}${key("denied", "denied")}${key("audit", "audit", "denied, but let through")}
-    ${graph.arrows.some((a) => worstOf(a) == "closed") && key("closed", "closed", "denied, but it needs no action")}
+    ${key("allowed", "allowed")}${key("denied", "denied")}
+    ${has("audit") && key("audit", "audit", "denied, but let through")}
+    ${has("unknown") && key("unknown", "unknown", "one end is not heard, and cannot be judged")}
+    ${has("closed") && key("closed", "closed", "denied, but it needs no action")}
     ${staged && [key("cut", "would be cut"), key("unjudged", "not judged")]}
     ${graph.cards.some((c) => openOf(c, facts).length > 0) && html`<span class="muted"><span class="open-tag">open</span> ${openMeaning}</span>`}
   </div>`;
@@ -149,6 +153,6 @@ export function Levels({ edges, marks, now, empty, facts = {}, staged }) {
       </div>`}
       <${Legend} graph=${graph} facts=${facts} staged=${staged} isMatrix=${isMatrix} />
     </div>
-    <${Connections} edges=${(listed ?? graph).edges} chosen=${now.flow && now.edge} ofArrow=${Boolean(listed)} />
+    <${Connections} edges=${(listed ?? graph).edges} chosen=${picture.selection.edge} ofArrow=${Boolean(listed)} />
   </div>`;
 }

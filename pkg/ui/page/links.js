@@ -1,6 +1,6 @@
 // The addresses to which the parts of the map lead.
 import { count, link } from "./common.js";
-import { edgeName, worstOf } from "./graph.js";
+import { edgeName, outcomesOf } from "./graph.js";
 
 /** @typedef {import("./graph.js").Edge} Edge */
 
@@ -25,5 +25,5 @@ export const scopeOf = ({ namespace, workload }) => ({ namespace, workload: name
 /** @type {(arrow: import("./graph.js").Arrow) => string} the name of arrowLink */
 export function arrowName(arrow) {
   const [first, ...others] = arrow.edges;
-  return `${edgeName(first)}${others.length > 0 ? ` and ${count(others.length, "other connection")}:` : ""} ${worstOf(arrow)}`;
+  return `${edgeName(first)}${others.length > 0 ? ` and ${count(others.length, "other connection")}:` : ""} ${outcomesOf(arrow).join(", ")}`;
 }

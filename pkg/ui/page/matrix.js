@@ -2,7 +2,7 @@
 import { useLayoutEffect } from "./lib/hooks.js";
 import { Alarms, classOf, hostClients, isForeign, openOf, Tags } from "./card.js";
 import { html } from "./common.js";
-import { isUrgent, worstOf } from "./graph.js";
+import { isUrgent, outcomesOf, worstOf } from "./graph.js";
 import { arrowLink, arrowName, scopeLink } from "./links.js";
 import { Letters } from "./marks.js";
 import { SettledTag } from "./settled.js";
@@ -17,7 +17,7 @@ const maxCells = 5000;
 const maxSpan = 1000; // browsers cut a larger colspan
 
 /** @type {Record<Outcome, string>} */
-export const symbols = { cut: "✂", denied: "✕", unjudged: "?", audit: "!", allowed: "●", closed: "○" };
+export const symbols = { cut: "✂", denied: "✕", unjudged: "?", unknown: "?", audit: "!", allowed: "●", closed: "○" };
 
 /** @param {{card: Card, level: import("./graph.js").Scope, facts: import("./card.js").Facts}} props */
 function Heading({ card, level, facts }) {
@@ -42,7 +42,7 @@ function Cells({ arrows, columns, chosen }) {
     ${cells.map(({ arrow, column }, i) => html`
       <${Gap} length=${column - after(i - 1)} />
       <td><a class="cell ${worstOf(arrow)} ${arrow == chosen ? "chosen" : ""}" href=${arrowLink(arrow)}
-        title=${arrowName(arrow)} aria-label=${arrowName(arrow)}>${symbols[worstOf(arrow)]}</a></td>`)}
+        title=${arrowName(arrow)} aria-label=${arrowName(arrow)}>${outcomesOf(arrow).map((o) => html`<span class=${o}>${symbols[o]}</span>`)}</a></td>`)}
     <${Gap} length=${columns.size - after(cells.length - 1)} />`;
 }
 

@@ -1,6 +1,6 @@
 // What the files of weir ui --live -f would do to the recorded connections.
 import { count, html, link } from "./common.js";
-import { edgeName } from "./graph.js";
+import { edgeName, hasVerdict } from "./graph.js";
 
 /**
  * @typedef {import("./graph.js").Edge} Edge
@@ -21,15 +21,18 @@ import { edgeName } from "./graph.js";
 export function withEffects(recorded, unapplied) {
   if (!unapplied?.edges.length) return recorded;
 
-  const byName = new Map(recorded.map((e) => [edgeName(e), e]));
+  // Of several edges with one name, the files change the one that passes.
+  const edges = [...recorded].sort((a, b) => Number(hasVerdict(a, "allowed")) - Number(hasVerdict(b, "allowed")));
+  const places = new Map(edges.map((e, i) => [edgeName(e), i]));
   for (const changed of unapplied.edges) {
     const effect = unapplied.effects[changed.flow];
+    const place = places.get(edgeName(changed)) ?? edges.length;
     /** @type {Edge} */
-    const edge = byName.get(edgeName(changed)) ?? { ...changed, outcome: "allowed" };
-    if (effect != "reset") byName.set(edgeName(edge), { ...edge, flow: changed.flow, outcome: effect, recorded: edge.outcome });
-    else if (edge.outcome == "allowed") byName.set(edgeName(edge), { ...edge, flow: changed.flow, note: "would be reset" });
+    const edge = edges[place] ?? { ...changed, outcome: "allowed" };
+    if (effect != "reset") edges[place] = { ...edge, flow: changed.flow, outcome: effect, recorded: edge.outcome };
+    else if (edge.outcome == "allowed") edges[place] = { ...edge, flow: changed.flow, note: "would be reset" };
   }
-  return [...byName.values()];
+  return edges;
 }
 
 /** @param {{verdict: string, text: string}} props */
