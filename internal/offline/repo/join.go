@@ -48,12 +48,8 @@ func (t *tree) proposeRoots(all *inventory, roots []*root) (names, others []stri
 		return b.hasPolicies() || (!mustChoose && b.hasObjects())
 	}
 	chosen := []*root{first}
-	for i := 0; i < len(chosen) && !first.cluster.followed; i++ {
-		for _, r := range candidates {
-			if !slices.Contains(chosen, r) && belong(chosen[i], r) && t.conflict(append(chosen, r)) == "" {
-				chosen = append(chosen, r)
-			}
-		}
+	if !first.cluster.followed {
+		chosen = t.joinRoots(first, candidates, belong)
 	}
 
 	for _, r := range chosen {
@@ -65,6 +61,38 @@ func (t *tree) proposeRoots(all *inventory, roots []*root) (names, others []stri
 		}
 	}
 	return names, others
+}
+
+// joinRoots adds the candidates that belong with a chosen root. Of those that define the same object, it takes the one for production.
+func (t *tree) joinRoots(first *root, candidates []*root, belong func(chosen, candidate *root) bool) []*root {
+	open := slices.DeleteFunc(slices.Clone(candidates), func(r *root) bool { return r == first })
+	slices.SortStableFunc(open, func(a, b *root) int { return t.productionRank(b) - t.productionRank(a) })
+
+	owners := map[string]*root{}
+	t.claim(owners, first)
+	chosen := []*root{first}
+	for i := 0; i < len(chosen); i++ {
+		var unrelated []*root
+		for _, r := range open {
+			if !belong(chosen[i], r) {
+				unrelated = append(unrelated, r)
+			} else if t.claim(owners, r) == "" {
+				chosen = append(chosen, r)
+			}
+		}
+		open = unrelated
+	}
+	return chosen
+}
+
+// productionRank counts the folders in a root's path that are named like production, so that products/prod outranks products/dev.
+func (t *tree) productionRank(r *root) (rank int) {
+	for folder := range strings.SplitSeq(filepath.ToSlash(relative(t.dir, r.dir)), "/") {
+		if production([]string{folder}) != "" {
+			rank++
+		}
+	}
+	return rank
 }
 
 // withoutFixtures keeps them if nothing else is worth reading, as in a repository of examples.
@@ -92,7 +120,16 @@ func (t *tree) bestRoot(all *inventory, roots []*root) *root {
 
 	for _, r := range roots {
 		if filepath.Dir(r.dir) == filepath.Dir(first.dir) && production([]string{r.dir}) != "" && r.hasPolicies() {
-			return r
+			first = r
+			break
+		}
+	}
+
+	// The environment may also stand further up in the path, as in prod/shop.
+	for _, r := range roots {
+		mayReplace := t.productionRank(r) > t.productionRank(first) && r.cluster.followed == first.cluster.followed && r.hasPolicies()
+		if mayReplace && t.conflict([]*root{first, r}) != "" {
+			first = r
 		}
 	}
 	return first

@@ -252,16 +252,29 @@ func (t *tree) together(roots []*root) *cluster {
 func (t *tree) conflict(roots []*root) string {
 	owners := map[string]*root{}
 	for _, r := range roots {
-		for _, o := range r.cluster.objects {
-			if !o.IsPolicy() && !o.IsWorkload() {
-				continue
-			}
-			id := o.id(t.Namespace)
-			if other := owners[id]; other != nil && other != r {
-				return fmt.Sprintf("%s and %s both define %s %s", relative(t.dir, other.dir), relative(t.dir, r.dir), o.Kind(), o.Name())
-			}
-			owners[id] = r
+		if why := t.claim(owners, r); why != "" {
+			return why
 		}
+	}
+	return ""
+}
+
+// claim makes a root the owner of its policies and workloads. If one has another owner, it changes nothing, and names that one.
+func (t *tree) claim(owners map[string]*root, r *root) (conflict string) {
+	var ids []string
+	for _, o := range r.cluster.objects {
+		if !o.IsPolicy() && !o.IsWorkload() {
+			continue
+		}
+		id := o.id(t.Namespace)
+		if other := owners[id]; other != nil && other != r {
+			return fmt.Sprintf("%s and %s both define %s %s", relative(t.dir, other.dir), relative(t.dir, r.dir), o.Kind(), o.Name())
+		}
+		ids = append(ids, id)
+	}
+
+	for _, id := range ids {
+		owners[id] = r
 	}
 	return ""
 }
