@@ -286,6 +286,14 @@ func (r ciReport) sarif(w io.Writer) error {
 		}
 		remarks = append(remarks, unjudgedObjects(s)...)
 	}
+
+	// Code scanning knows only the files of the head, in which the lines of the base mean nothing.
+	for i, remark := range remarks {
+		if file, inBase := strings.CutPrefix(remark.File, r.BaseLabel); inBase && r.BaseLabel != "" {
+			remarks[i].File, remarks[i].Line = file, 0
+		}
+	}
+
 	run := sarifRun("weir policy ci", remarks)
 	run.AddRule("validate").WithDescription("An object is not valid, or a part of the input is not read.")
 	run.AddRule("lint").WithDescription("A check of lint was left out.")

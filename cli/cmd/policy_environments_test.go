@@ -79,7 +79,7 @@ func TestAChartIsReadWithoutFailingTemplatesThatMakeNoPolicy(t *testing.T) {
 	write(t, "head/chart/values.yaml", "{client: web, tag: 2}")
 	policySays(t, "ci base head", exitOK, "1 change not compared")
 	write(t, "head/chart/values.yaml", "{client: web, podLabels: {app: web}}")
-	policySays(t, "ci base head", exitFailed, "changes podLabels.app")
+	policySays(t, gateOnOpens, exitNo, "changes the label app")
 	for _, mayBePolicy := range []string{openDB, "{{ toYaml .Values.objects }}", "kind: {{ .Values.kind }}", "kind: Job\n{{ include \"netpol\" . }}"} {
 		write(t, "head/chart/templates/more.yaml", required+"\n"+mayBePolicy)
 		policySays(t, "validate head", exitNo, "give a password")

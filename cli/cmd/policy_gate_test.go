@@ -62,7 +62,6 @@ func TestAChangeThatWasNotReadStopsTheGateOnlyIfItMayChangeAPolicy(t *testing.T)
 		"hidden beside plain files":    {tree{"a.yaml": webAndDB}, ".k8s/policy.yaml", openDB, appNamed("web"), "--root"},
 		"a policy in a release":        {shopApp.with("r.yaml", remoteRelease), "r.yaml", releaseWith("extra: [{kind: NetworkPolicy, spec: {ingress: [{}]}}]"), releaseWith("replicas: 2"), "HelmRelease shop is remote"},
 		"a switch of a release":        {shopApp.with("r.yaml", releaseWith("networkPolicy: {enabled: true}")), "r.yaml", releaseWith("networkPolicy: {enabled: false}"), releaseWith("tag: 2, networkPolicy: {enabled: true}"), "networkPolicy.enabled"},
-		"labels in a release":          {shopApp.with("r.yaml", remoteRelease), "r.yaml", releaseWith("podLabels: {app: web}"), releaseWith("podLabels: {team: a}"), "podLabels.app"},
 		"values of an Application":     {shopApp.with("r.yaml", argo("")), "r.yaml", argo("networkPolicy: false"), argo("tag: 2"), "Application a is remote"},
 		"settings of an operator":      {shopApp, "r.yaml", claim + "{networkPolicies: {enabled: false}}}", claim + "{size: 2}}", "its operator"},
 		"a template for another tool":  {shopApp.with("a.j2", template), "a.j2", strings.Replace(template, "networkPolicy.on", "networkPolicy.off", 1), strings.Replace(template, "v1", "v2", 1), "defines policies"},

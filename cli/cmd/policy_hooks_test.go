@@ -40,11 +40,16 @@ func TestAPolicyThatMayBeAbsentHidesNoOpening(t *testing.T) {
 }
 
 func TestAPolicyThatArgoCDOrFluxNoLongerAppliesIsNotJudged(t *testing.T) {
-	for key, value := range map[string]string{"argocd.argoproj.io/hook": "Skip", "kustomize.toolkit.fluxcd.io/ssa": "Ignore"} {
+	for _, c := range []struct{ field, key, value string }{
+		{"annotations", "argocd.argoproj.io/hook", "Skip"},
+		{"annotations", "kustomize.toolkit.fluxcd.io/ssa", "Ignore"},
+		{"labels", "kustomize.toolkit.fluxcd.io/ssa", "Ignore"},
+		{"labels", "kustomize.toolkit.fluxcd.io/reconcile", "disabled"},
+	} {
 		policy := dbPolicy(ingressFromWeb)
-		annotated := strings.Replace(policy, "{name: db}", "{name: db, annotations: {"+key+": "+value+"}}", 1)
+		annotated := strings.Replace(policy, "{name: db}", "{name: db, "+c.field+": {"+c.key+": "+c.value+"}}", 1)
 
 		inChange(t, tree{"kustomization.yaml": "resources: [a.yaml]", "a.yaml": webAndDB + policy}, tree{"a.yaml": webAndDB + annotated})
-		policySays(t, gateOnOpens, exitNo, "not judged: NetworkPolicy db changes its "+key+",", "deny becomes allow")
+		policySays(t, gateOnOpens, exitNo, "not judged: NetworkPolicy db changes its "+c.key+",", "deny becomes allow")
 	}
 }

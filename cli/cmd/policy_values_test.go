@@ -47,7 +47,7 @@ func TestTheValuesFilesOfARemoteChartAreCompared(t *testing.T) {
 			policySays(t, gateOnOpens, exitFailed, "networkPolicy.enabled")
 
 			inGatedChange(t, base, tree{"a.yaml": "podLabels: {app: web}"})
-			policySays(t, gateOnOpens, exitFailed, "podLabels.app")
+			policySays(t, gateOnOpens, exitNo, "changes the label app")
 
 			write(t, "head/a.yaml", "tag: 2")
 			policySays(t, gateOnOpens, exitOK, "1 change not compared")

@@ -16,8 +16,8 @@ import (
 const Inferred = "~"
 
 // InferPods adds a pod for each selector of the policies that matches no known pod, if the
-// folders may lack that pod. All folders get the same ones, so that they can be compared. It returns
-// their number.
+// folders may lack that pod. All folders get the same ones, so that they can be compared, but the second
+// of two gets none in a namespace that it has retired. It returns their number.
 func InferPods(folders ...*Folder) (n int) {
 	if len(folders) == 0 {
 		return 0
@@ -33,9 +33,15 @@ func InferPods(folders ...*Folder) (n int) {
 			sketches = append(sketches, s)
 			partial = partial || read.Partial
 		}
-		if partial {
-			selectors := selectorsFor(sketches[0].Cluster, folders)
-			n += inferPods(sketches, slices.DeleteFunc(selectors, func(s labels.Selector) bool { return isForKnownPods(s, members) }))
+		if !partial {
+			continue
+		}
+
+		selectors := selectorsFor(sketches[0].Cluster, folders)
+		n += inferPods(sketches, slices.DeleteFunc(selectors, func(s labels.Selector) bool { return isForKnownPods(s, members) }))
+		if len(members) == 2 {
+			retired := retiredNamespaces(members[0], members[1])
+			sketches[1].Pods = slices.DeleteFunc(sketches[1].Pods, func(p simulate.SketchedPod) bool { return retired[p.Namespace] })
 		}
 	}
 	return n

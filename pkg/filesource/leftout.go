@@ -65,3 +65,8 @@ func (s *Snapshot) takeLeftOut(j joined) (warnings []source.Problem) {
 	text := fmt.Sprintf(format, strings.Join(slices.Compact(kinds), ", "))
 	return []source.Problem{{File: first.File, Line: first.Line, Field: "kind", Warning: true, Text: text}}
 }
+
+// IsHarmlessKind reports whether a kind is known to make no pods and to be no policy.
+func IsHarmlessKind(group, kind string) bool {
+	return slices.Contains(harmlessKinds[group], kind) || slices.Contains(harmlessGroups, group)
+}

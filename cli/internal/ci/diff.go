@@ -180,7 +180,7 @@ func compareAsWritten(old, now *folder.Folder, scope Scope) (simulate.Difference
 	}
 
 	d, err := simulate.Diff(before, after, query)
-	d.Uncertain = folder.WithoutRetired(d.Uncertain, old, now)
+	folder.DropRetired(&d, old, now)
 	folder.ExplainMissedPods(&d, old, now)
 
 	// No scope hides a rule whose Service or CIDR group was not read, because it may be for any end.

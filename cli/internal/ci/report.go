@@ -22,6 +22,8 @@ type Report struct {
 	Result string            `json:"result"` // Passed, Failed or Error: the worst of the steps
 	Rules  []rulediff.Change `json:"changedRules,omitempty"`
 	Steps  []Step            `json:"steps"`
+
+	BaseLabel string `json:"-"` // stands before the names of the base's files; may be empty
 }
 
 // Step is the outcome of one step.

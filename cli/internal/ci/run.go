@@ -65,6 +65,7 @@ func Run(ctx context.Context, sides *workspace.Pair, rules Rules) Report {
 	}
 
 	report := newReport(steps)
+	report.BaseLabel = sides.Base.Label()
 	report.Rules = r.changedRules
 	if !r.knowsRules {
 		report.Rules = sides.WrittenRules(ctx)

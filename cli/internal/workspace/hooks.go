@@ -3,6 +3,8 @@ package workspace
 import (
 	"fmt"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/weirnet/weir/internal/offline/chartalone"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
@@ -10,8 +12,8 @@ import (
 
 // MayBeAbsent reports whether the cluster can lack a policy, because it is a hook or its deployer skips it.
 func MayBeAbsent(policy k8s.Object) bool {
-	meta, ok := policy.Value.(interface{ GetAnnotations() map[string]string })
-	return ok && chartalone.MayBeAbsent(meta.GetAnnotations())
+	meta, ok := policy.Value.(metav1.Object)
+	return ok && chartalone.MayBeAbsent(meta.GetAnnotations(), meta.GetLabels())
 }
 
 func (s *Side) warnOfHooks(policies []k8s.Object) {
@@ -21,7 +23,7 @@ func (s *Side) warnOfHooks(policies []k8s.Object) {
 
 	for _, policy := range policies {
 		if MayBeAbsent(policy) {
-			text := fmt.Sprintf("%s counts here, but by its annotations the cluster may lack it; "+
+			text := fmt.Sprintf("%s counts here, but by its annotations or labels the cluster may lack it; "+
 				"see https://weirnet.github.io/weir/repositories/#hooks", policy.Resource)
 			s.Warn(source.Problem{File: s.Name(), Warning: true, Text: text})
 		}

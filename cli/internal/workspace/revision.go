@@ -121,6 +121,7 @@ func (r *reader) checkOut(ctx context.Context, rev revision, label string) (*Sid
 	}
 
 	side := &Side{reader: r, path: path, absent: !Exists(path), standsFor: filepath.Join(rev.from, rev.path)}
+	side.label = label
 	if !side.absent {
 		side.useOwnValues(rev.from, dir)
 	}

@@ -22,6 +22,7 @@ type Side struct {
 	err    error    // why the side could not be opened; every read returns it
 
 	standsFor string // the path of the working tree of which the side is another version; may be empty
+	label     string // see Label
 	peers     []peer
 
 	layout       gate.Settings // says how path is rendered
@@ -87,6 +88,9 @@ func (s *Side) Name() string { return s.FileName(s.path) }
 
 // FileName returns the name under which a path of the side is shown.
 func (s *Side) FileName(path string) string { return s.reader.fileName(path) }
+
+// Label returns what stands before the names of the side's files, such as "main:" for a base that is a revision.
+func (s *Side) Label() string { return PrintableName(s.label) }
 
 // Settings returns the settings that count, which may be empty. In a Pair they are those of the new side.
 func (s *Side) Settings() gate.Settings { return s.reader.settings }

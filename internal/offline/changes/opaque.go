@@ -35,7 +35,7 @@ func (c *comparison) checkOpaque() {
 			continue
 		}
 
-		switch setting := policySetting(changedLeaves(old, now), c.selected); {
+		switch setting := c.settingBesideLabels(changedLeaves(old, now)); {
 		case input.Why == repo.OtherCluster && c.whole:
 			c.stop(input.File, input.Line, input.Name+" has changed", "compare that cluster with --destination")
 		case input.Why == repo.OtherCluster:
@@ -63,6 +63,16 @@ func (c *comparison) checkOpaque() {
 	}
 }
 
+// settingBesideLabels is policySetting without the labels that policies select, even if such a label is named after policies.
+// Those make no policy, so their change is only not judged.
+func (c *comparison) settingBesideLabels(changed [][2]string) string {
+	isSelectedLabel := func(leaf [2]string) bool {
+		m := labelField.FindStringSubmatch(leaf[0])
+		return m != nil && c.selection.byKey[m[3]] != nil && !policyWord.MatchString(strings.TrimSuffix(leaf[0], m[3]))
+	}
+	return policySetting(slices.DeleteFunc(slices.Clone(changed), isSelectedLabel), nil)
+}
+
 // checkRemote stops the gate for a changed setting of policies, unless that is a rule, which the reviewer can judge.
 func (c *comparison) checkRemote(key string, input repo.OpaqueInput, old, now leaves) {
 	file := c.now.Shown(input.File)
@@ -76,7 +86,7 @@ func (c *comparison) checkRemote(key string, input repo.OpaqueInput, old, now le
 		return slices.ContainsFunc(rules, func(r rulediff.Change) bool { return r.Field != "" && strings.Contains(path, r.Field+".") })
 	})
 
-	switch setting := policySetting(rest, c.selected); {
+	switch setting := c.settingBesideLabels(rest); {
 	case setting != "":
 		c.stop(input.File, input.Line, input.Name+" is remote, and changes "+setting, "compare the outputs of helm template with weir policy diff")
 		rules = append(rules, changedSettings(input.Name+" ("+file+")", rest, now)...)
@@ -116,7 +126,7 @@ func (c *comparison) checkSuspended(key string, input repo.OpaqueInput) {
 	}
 }
 
-// reportInstallRules names the first annotation that differs.
+// reportInstallRules names the first annotation or label that differs.
 func (c *comparison) reportInstallRules(input repo.OpaqueInput, old, now leaves) {
 	text := fmt.Sprintf("%s changes its %s, with which it may be installed only for a while, or never", input.Name, firstChangedPath(old, now))
 	c.notJudged(input.File, input.Line, text)
@@ -141,6 +151,9 @@ func (c *comparison) checkRemotePods(key string, input repo.OpaqueInput) {
 		return leavesOf([]any{of.Content, map[string]any{"releaseName": of.Release}})
 	}
 	setting := c.selection.changedSetting(values(old), values(now))
+	if setting == "" && existed && remains {
+		setting = c.selection.overriddenName(values(old), values(now), now.Release, now.Chart)
+	}
 	moves := existed && old.Namespace != now.Namespace
 
 	effect := ""
@@ -207,11 +220,6 @@ func (c *comparison) formerVersionOf(key string) (old repo.OpaqueInput, found bo
 
 // checkPartialChart judges the changed values of a chart whose policies were rendered, but maybe not all its pods.
 func (c *comparison) checkPartialChart(input repo.OpaqueInput, old, now leaves) {
-	labels := slices.DeleteFunc(changedLeaves(old, now), func(leaf [2]string) bool { return !labelPath.MatchString(leaf[0]) })
-	if setting := policySetting(labels, c.selected); setting != "" {
-		c.stop(input.File, 0, input.Name+" has templates that fail, and changes "+setting, "give their values with --set or --values")
-		return
-	}
 	if setting := c.selection.changedSetting(old, now); setting != "" && len(now) > 0 {
 		c.notJudged(input.File, 0, input.Name+" has templates that fail, and changes "+setting)
 		return

@@ -11,6 +11,7 @@ import (
 	"github.com/weirnet/weir/internal/offline/manifests"
 	"github.com/weirnet/weir/internal/offline/repo"
 	"github.com/weirnet/weir/internal/offline/rulediff"
+	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 )
 
@@ -99,7 +100,14 @@ func (c *comparison) shapesIn(name string) []rulediff.Change {
 	if !ok {
 		return nil
 	}
-	return shapesBetween(c.now.Shown(name), valuesOf(old), valuesOf(now))
+	return shapesBetween(c.now.Shown(name), valuesOf(slices.DeleteFunc(old, hasNoRules)), valuesOf(slices.DeleteFunc(now, hasNoRules)))
+}
+
+// hasNoRules reports whether an object is known to decide no verdict, so that its selectors are no peers.
+// Data and deployers may hold the values of a chart.
+func hasNoRules(o *manifests.Object) bool {
+	mayHoldValues := o.Group() == "" || o.Group() == "argoproj.io"
+	return filesource.IsHarmlessKind(o.Group(), o.Kind()) && !mayHoldValues && !holdsPolicy(o)
 }
 
 func shapesBetween(file string, old, now any) []rulediff.Change {

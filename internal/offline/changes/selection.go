@@ -180,7 +180,7 @@ func (s *selection) describeField(path, value string) string {
 	case isNetworkAnnotation(path) && value != "" && len(s.scopes)+len(s.byKey) > 0:
 		return uncoveredNetwork
 	case s.podValues[value] && nameField.MatchString(path):
-		return "the name " + value + ", which policies select as a label"
+		return selectedName(value)
 	case s.selectsLabel(labels.KeyServiceAccount, value) && accountField.MatchString(path):
 		return "the service account " + value + ", which policies select"
 	case namespaceField.MatchString(path) && s.selectsNamespace(value):
@@ -196,6 +196,52 @@ func isNetworkAnnotation(path string) bool {
 }
 
 func selectedLabel(key string) string { return "the label " + key + ", which policies select" }
+
+func selectedName(name string) string {
+	return "the name " + name + ", which policies select as a label"
+}
+
+// overriddenName describes a selected name that an override or a label of pods replaces in only one version of a remote chart.
+// It returns "" if there is none. own holds the names of the release and the chart.
+func (s *selection) overriddenName(old, now leaves, own ...string) string {
+	for _, leaf := range changedLeaves(old, now) {
+		label := labelPath.FindStringSubmatch(leaf[0])
+		if label != nil && slices.ContainsFunc(own, func(name string) bool { return name != "" && s.selectsLabel(label[1], name) }) {
+			return selectedLabel(label[1])
+		}
+	}
+
+	before, after := overridesIn(old), overridesIn(now)
+	for _, path := range sortedUnion(slices.Collect(maps.Keys(before)), slices.Collect(maps.Keys(after))) {
+		if before[path] != "" && after[path] != "" {
+			continue
+		}
+
+		replaced := own
+		keys := strings.Split(path, ".")
+		if above := keys[len(keys)-2]; !slices.Contains([]string{"", "values", "global"}, above) {
+			replaced = []string{above} // a subchart
+		}
+		for _, name := range replaced {
+			if name != "" && s.podValues[name] {
+				return selectedName(name)
+			}
+		}
+	}
+	return ""
+}
+
+// overridesIn returns the names that values give to a chart or its subcharts, by their paths.
+func overridesIn(l leaves) leaves {
+	found := leaves{}
+	for path, value := range l {
+		isOverride := nameField.MatchString(path) && !strings.HasSuffix(path, ".releaseName")
+		if isOverride && value != "" && value != "null" {
+			found[listIndex.ReplaceAllString(path, "")] = value
+		}
+	}
+	return found
+}
 
 // word matches the key or the value of a label, also as a part of a path.
 var word = regexp.MustCompile(`[\w./~-]+`)

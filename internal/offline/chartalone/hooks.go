@@ -13,8 +13,9 @@ const (
 	fluxReconcile = "kustomize.toolkit.fluxcd.io/reconcile"
 )
 
-// InstallRules returns the annotations that make Helm, Argo CD or Flux install an object only at certain times, or never.
-func InstallRules(annotations map[string]string) map[string]string {
+// InstallRules returns the marks that make Helm, Argo CD or Flux install an object only at certain times, or never.
+// Only Flux looks at labels too.
+func InstallRules(annotations, labels map[string]string) map[string]string {
 	rules := map[string]string{}
 	for _, hook := range []string{helmHook, argoHook} {
 		if annotations[hook] != "" {
@@ -23,19 +24,19 @@ func InstallRules(annotations map[string]string) map[string]string {
 		}
 	}
 	for key, never := range map[string]string{fluxApply: "ignore", fluxReconcile: "disabled"} {
-		if strings.EqualFold(annotations[key], never) {
+		if strings.EqualFold(annotations[key], never) || strings.EqualFold(labels[key], never) {
 			rules[key] = never
 		}
 	}
 	return rules
 }
 
-// MayBeAbsent reports whether the cluster can lack an object with these annotations after a successful installation.
-func MayBeAbsent(annotations map[string]string) bool {
+// MayBeAbsent reports whether the cluster can lack an object with these annotations and labels after a successful installation.
+func MayBeAbsent(annotations, labels map[string]string) bool {
 	lasting := []string{"pre-install", "post-install", "PreSync", "Sync", "PostSync"}
 	lasts := func(event string) bool { return slices.Contains(lasting, strings.TrimSpace(event)) }
 
-	for key, value := range InstallRules(annotations) {
+	for key, value := range InstallRules(annotations, labels) {
 		if strings.HasSuffix(key, deletePolicy) {
 			if strings.Contains(strings.ToLower(value), "succeeded") {
 				return true

@@ -161,7 +161,7 @@ func (c *cluster) renderSource(o *object, s argoSource, namespace string) ([]*ob
 
 		// Charts make labels of the name of their release.
 		release := map[string]any{"releaseName": cmp.Or(s.Helm.ReleaseName, o.Name())}
-		c.noteRemote(o, s.Chart, "chart "+s.Chart, s.revision(), s.Helm.ValueFiles, values, release)
+		c.noteRemoteChart(o, s.Chart, "chart "+s.Chart, path.Base(s.Chart), s.revision(), s.Helm.ValueFiles, values, release)
 		c.noteArgoRelease(o, s)
 		return nil, nil
 	case s.Ref != "" && s.Path == "": // it only holds values

@@ -38,7 +38,7 @@ func (b *build) confine(file string, k *types.Kustomization) (err error) {
 		*list = slices.DeleteFunc(*list, func(entry string) bool {
 			remote := remoteBase.MatchString(entry) && (!allowsInline || !isInline(entry))
 			if remote {
-				b.noteRemoteOfFile(file, "", entry, entry)
+				b.noteRemoteOfFile("", OpaqueInput{Name: entry, File: file}, entry)
 			}
 			left := remote || b.excluded(filepath.Join(dir, entry))
 			b.partial = b.partial || left
@@ -208,7 +208,7 @@ func (b *build) inflateCharts(file string, k *types.Kustomization) error {
 			b.partial = true
 			files := append([]string{h.ValuesFile}, h.AdditionalValuesFiles...)
 			values := kustomizeValues(h, b.remoteValues(dir, h.ValuesFile), b.remoteValues(dir, h.AdditionalValuesFiles...))
-			b.noteRemoteOfFile(file, h.ReleaseName, "chart "+h.Name, h.Version, files, values)
+			b.noteChartOfFile(file, h.ReleaseName, h.Name, h.Version, files, values)
 			b.noteKustomizeRelease(file, h)
 			continue
 		}

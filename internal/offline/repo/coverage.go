@@ -42,6 +42,7 @@ type OpaqueInput struct {
 	Why        Opacity
 
 	Release, Namespace string // of the pods of a remote source; empty: not known
+	Chart              string // the name of a remote one; empty: not known
 	BesidePolicies     bool   // a RootWorkload is rendered together with some
 	Deployer           string // of a deployed object: a key of Coverage.SuspendedBy
 }
@@ -55,7 +56,7 @@ const (
 	OtherCluster              // a policy for another destination
 	ForOperator               // a custom resource, which may have settings for policies
 	PartialChart              // the values of a chart of which templates were left out
-	InstallRules              // the annotations that say whether a policy is installed
+	InstallRules              // the annotations and labels that say whether a policy is installed
 	RootWorkload              // a workload of a chart that is a root, whose policies may be elsewhere
 	UnreadFields              // those of an object of Flux or Argo CD, by their paths
 	DeployedRules             // a policy or what it may refer to, with the identity of the object that installs it
@@ -133,6 +134,11 @@ func (v Coverage) HasFailed(name string) bool {
 
 // noteRemote records a deployer whose source is remote, with values that it takes from elsewhere.
 func (c *cluster) noteRemote(o *object, part, name string, content ...any) {
+	c.noteRemoteChart(o, part, name, "", content...)
+}
+
+// noteRemoteChart is noteRemote for a source that is a chart.
+func (c *cluster) noteRemoteChart(o *object, part, name, chart string, content ...any) {
 	c.gap(Remote, o.file, o.Node.Line, name)
 	c.Opaque[o.id("")+"/"+part] = OpaqueInput{
 		Name:    o.Kind() + " " + o.Name(),
@@ -143,6 +149,7 @@ func (c *cluster) noteRemote(o *object, part, name string, content ...any) {
 
 		Release:   cmp.Or(o.Text("spec", "releaseName"), o.Name()),
 		Namespace: targetNamespace(o),
+		Chart:     chart,
 	}
 }
 
@@ -154,10 +161,16 @@ func targetNamespace(o *object) string {
 	return cmp.Or(o.Text("spec", "targetNamespace"), o.Text("spec", "destination", "namespace"))
 }
 
+// noteChartOfFile records a remote chart that a file names.
+func (c *cluster) noteChartOfFile(file, release, chart string, content ...any) {
+	c.noteRemoteOfFile(release, OpaqueInput{Name: "chart " + chart, File: file, Chart: chart}, content...)
+}
+
 // noteRemoteOfFile records a remote chart or base that a file names.
-func (c *cluster) noteRemoteOfFile(file, release, name string, content ...any) {
-	c.gap(Remote, file, 0, name)
-	c.Opaque[relative(c.dir, file)+"/"+release+"/"+name] = OpaqueInput{Name: name, File: file, Content: withNullsAsText(content), Why: RemoteSource}
+func (c *cluster) noteRemoteOfFile(release string, input OpaqueInput, content ...any) {
+	c.gap(Remote, input.File, 0, input.Name)
+	input.Content, input.Why = withNullsAsText(content), RemoteSource
+	c.Opaque[relative(c.dir, input.File)+"/"+release+"/"+input.Name] = input
 }
 
 // noteEditors records the files of a build that may change its remote objects: all that bring none of their own.
@@ -196,11 +209,12 @@ func specsOf(o *object) []any {
 	return []any{manifests.PlainValue(manifests.Field(o.Node, "spec")), manifests.PlainValue(manifests.Field(o.Node, "specs"))}
 }
 
-// noteHook records the annotations that decide whether a policy is installed. It also records a policy without any, so
+// noteHook records the annotations and labels that decide whether a policy is installed. It also records a policy without any, so
 // that a lost annotation differs from a removed policy.
 func (c *cluster) noteHook(o *object) {
 	rules := map[string]any{}
-	for key, value := range chartalone.InstallRules(stringMap(manifests.Field(o.Node, "metadata", "annotations"))) {
+	metadata := manifests.Field(o.Node, "metadata")
+	for key, value := range chartalone.InstallRules(stringMap(manifests.Field(metadata, "annotations")), stringMap(manifests.Field(metadata, "labels"))) {
 		rules[key] = value
 	}
 

@@ -265,7 +265,7 @@ func (c *cluster) helmRelease(o *object) ([]*object, error) {
 		return nil, err
 	}
 	if kind := chart.SourceRef.Kind; kind != "GitRepository" && kind != externalArtifact {
-		c.noteRemote(o, "", "HelmRelease "+o.Name(), c.remoteSettings(o)...)
+		c.noteRemoteChart(o, "", "HelmRelease "+o.Name(), c.fluxChartName(o), c.remoteSettings(o)...)
 		c.noteFluxRelease(o)
 		return nil, nil
 	}

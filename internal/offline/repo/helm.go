@@ -214,7 +214,7 @@ func (t *tree) releaseOptions(r ChartSettings) common.ReleaseOptions {
 // noteAbsent records the remote dependencies of a chart, with their versions and values.
 func (c *cluster) noteAbsent(dir, release string, ch *chart.Chart, values map[string]any) {
 	if version := ch.Metadata.Annotations[absentChart]; version != "" {
-		c.noteRemoteOfFile(filepath.Join(dir, "Chart.yaml"), release, "chart "+ch.Name(), version, mergeValues(values))
+		c.noteChartOfFile(filepath.Join(dir, "Chart.yaml"), release, ch.Name(), version, mergeValues(values))
 		c.noteDependency(dir, ch.Name(), values)
 	}
 	for _, d := range ch.Dependencies() {

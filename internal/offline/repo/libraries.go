@@ -37,7 +37,7 @@ func (t *tree) localChart(dir string, d *chart.Dependency) (found string) {
 // noteOtherVersion treats a published library as remote too if the repository has moved on from its version.
 func (c *cluster) noteOtherVersion(dir string, d *chart.Dependency, local *chart.Chart) {
 	if !strings.HasPrefix(d.Repository, "file://") && !chartutil.IsCompatibleRange(d.Version, local.Metadata.Version) {
-		c.noteRemoteOfFile(filepath.Join(dir, "Chart.yaml"), "", "chart "+d.Name, d.Version)
+		c.noteChartOfFile(filepath.Join(dir, "Chart.yaml"), "", d.Name, d.Version)
 	}
 }
 

@@ -80,27 +80,30 @@ func (c *cluster) referencedValues(o *object, s argoSource) map[string]any {
 func (c *cluster) noteFluxRelease(o *object) {
 	c.noteRelease(o.file, o.Name(), func(c *cluster) (string, map[string]any, error) {
 		var spec struct {
-			ChartRef   reference
 			Values     map[string]any
 			ValuesFrom []reference
 		}
 		malformed := decode(manifests.Field(o.Node, "spec"), &spec)
 
-		chart := o.Text("spec", "chart", "spec", "chart")
-		if chart == "" {
-			ref := spec.ChartRef
-			chart = ref.Name
-			if source := c.find(ref.Kind, ref.Namespace, ref.Name); source != nil && ref.Kind == "OCIRepository" {
-				chart = path.Base(source.Text("spec", "url"))
-			}
-		}
-
 		values, err := c.releaseValues(o, spec.ValuesFrom, spec.Values)
 		for _, g := range c.gaps {
 			err = errors.Join(err, fmt.Errorf("the %s are missing or encrypted", g.Text))
 		}
-		return chart, values, errors.Join(malformed, err)
+		return c.fluxChartName(o), values, errors.Join(malformed, err)
 	})
+}
+
+// fluxChartName returns the name of the chart that a HelmRelease installs, or else that of its source.
+func (c *cluster) fluxChartName(o *object) string {
+	if chart := o.Text("spec", "chart", "spec", "chart"); chart != "" {
+		return chart
+	}
+
+	kind, name := o.Text("spec", "chartRef", "kind"), o.Text("spec", "chartRef", "name")
+	if source := c.find(kind, o.Text("spec", "chartRef", "namespace"), name); source != nil && kind == "OCIRepository" {
+		return path.Base(source.Text("spec", "url"))
+	}
+	return name
 }
 
 func (c *cluster) noteArgoRelease(o *object, s argoSource) {

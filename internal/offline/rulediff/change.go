@@ -89,9 +89,17 @@ func joinPolicy(removed, added []Clause) []Change {
 		}
 	}
 
-	onlyAdded := without(added, removed)
-	changes := slices.Concat(joinPeers(Adds, onlyAdded), joinPeers(Removes, without(removed, added)))
-	if kept.Verb == Selects || len(onlyAdded) < len(added) {
+	onlyAdded, onlyRemoved := without(added, removed), without(removed, added)
+	if kept.Verb == Selects {
+		// It is the former pods that lose these. The new ones never had them, or have them by another policy too.
+		for i := range onlyRemoved {
+			onlyRemoved[i].Subject = former.Subject
+		}
+		return slices.Concat(joinPeers(Removes, onlyRemoved), joinPeers(Adds, onlyAdded), []Change{kept})
+	}
+
+	changes := slices.Concat(joinPeers(Adds, onlyAdded), joinPeers(Removes, onlyRemoved))
+	if len(onlyAdded) < len(added) {
 		changes = append(changes, kept)
 	}
 	return changes

@@ -386,7 +386,7 @@ func (c ownedClause) String() string {
 func areDisjoint(a, b labels.Selector) bool {
 	for r := range a.All() {
 		for o := range b.All() {
-			if r.Key != o.Key || r.Operator != labels.In || o.Operator != labels.In {
+			if byNamespaceKey(r).Key != byNamespaceKey(o).Key || r.Operator != labels.In || o.Operator != labels.In {
 				continue
 			}
 			if !slices.ContainsFunc(r.Values, func(v string) bool { return slices.Contains(o.Values, v) }) {

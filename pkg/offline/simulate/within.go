@@ -59,6 +59,7 @@ func isNarrower(a, b labels.Selector) bool {
 
 // implies reports whether labels that meet a also meet b.
 func implies(a, b labels.Requirement) bool {
+	a, b = byNamespaceKey(a), byNamespaceKey(b)
 	switch {
 	case a.Source != b.Source || a.Key != b.Key:
 		return false
@@ -70,6 +71,15 @@ func implies(a, b labels.Requirement) bool {
 		return hasAll(b.Values, a.Values)
 	}
 	return slices.Equal(a.Values, b.Values)
+}
+
+// byNamespaceKey gives one form to all requirements on the name of the namespace, which every pod has in two labels.
+func byNamespaceKey(r labels.Requirement) labels.Requirement {
+	isName := r.Key == labels.KeyPodNamespace || r.Key == labels.KeyNamespaceName
+	if isName && (r.Source == labels.SourceK8s || r.Source == labels.SourceAny) {
+		r.Source, r.Key = labels.SourceK8s, labels.KeyPodNamespace
+	}
+	return r
 }
 
 func hasAll(values, wanted []string) bool {
