@@ -55,7 +55,8 @@ func TestMigrationGivesEachFeatureItsClass(t *testing.T) {
 	}{
 		{native + "loadBalancer: {algorithm: maglev, mode: dsr}, socketLB: {hostNamespaceOnly: true}", "", 0, "lb-forwarding: direct"},
 		{"bpf: {datapathMode: netkit}, enableIPv4BIGTCP: true, localRedirectPolicy: true, bandwidthManager: {bbr: true}", "", 0, "tuning: .*bpf.datapathMode"},
-		{"hubble: {ui: {enabled: true}}", "", 0, "weir ui"},
+		{"hubble: {ui: {enabled: true}}", "", 0, "(?s)ui:\n  enabled: true.*works: hubble.ui.enabled"},
+		{"", balancerService("annotations: {cilium.io/hubble-relay-configmap-checksum: a, cilium.io/hubble-ui-nginx-configmap-checksum: b}", ""), 0, "tuning: cilium.io/hubble-relay"},
 		{"cni: {exclusive: false}, hostFirewall: {enabled: true}", "", 0, "exclusive: false\nhostPolicy: enforce"},
 		{"", ciliumObject("LoadBalancerIPPool", "blocks: [{cidr: 192.0.2.1/24}]"), 0, "loadBalancer:\n  enabled: true"},
 		{"l2announcements: {enabled: true}", ciliumObject("L2AnnouncementPolicy", ""), 0, "works: .*CiliumL2AnnouncementPolicy a"},

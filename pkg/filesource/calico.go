@@ -210,7 +210,9 @@ func (r *calicoReader) addPolicy(object calicoObject, spec *calico.PolicySpec) {
 	for _, m := range p.Missing {
 		problem := ProblemsOf(m, object.File)[0]
 		problem.Warning = true
-		r.problems = append(r.problems, problem)
+		if !r.options.assumesPresent(problem) {
+			r.problems = append(r.problems, problem)
+		}
 
 		r.known.Unjudged = append(r.known.Unjudged, calico.UnjudgedRule(object.Resource, spec, m.Path, m.Parts.Cause))
 	}

@@ -127,7 +127,7 @@ func merge(j joined, o Options) (*Snapshot, []source.Problem) {
 	warnings := map[string][]source.Problem{}
 	for id, p := range policies {
 		resolved, missing := p.Resolve(s.References, o.conversion())
-		s.Policies[id], warnings[id] = resolved.Policies, missing
+		s.Policies[id], warnings[id] = resolved.Policies, slices.DeleteFunc(missing, o.assumesPresent)
 	}
 	for _, e := range j.entries {
 		for id, p := range e.contents.tolerated {
@@ -138,6 +138,11 @@ func merge(j joined, o Options) (*Snapshot, []source.Problem) {
 		problems = append(problems, warnings[id]...)
 	}
 	return s, slices.Clip(problems)
+}
+
+// assumesPresent reports whether a warning is about the Service of the API server, which every cluster has and no repository defines.
+func (o Options) assumesPresent(missing source.Problem) bool {
+	return o.Offline && missing.Parts.Service == "default/kubernetes"
 }
 
 // inOrder returns the readable entries, sorted by file name.

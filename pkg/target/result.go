@@ -68,6 +68,9 @@ func (a Answer) Outline() whytext.Answer {
 			out.Remarks = append(out.Remarks, line)
 		}
 	}
+	if condition := a.resolverCondition(); condition != "" {
+		out.Notes = append(out.Notes, condition)
+	}
 	if a.TooLarge != "" {
 		out.Notes = append(out.Notes, a.TooLarge+" is too large, so none of its CIDRs and DNS names is allowed, and a deny of CIDRs denies all; see weir status")
 	}

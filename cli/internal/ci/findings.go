@@ -131,12 +131,13 @@ func lintWorld(snap *filesource.Snapshot, sketch simulate.Sketch) lint.World {
 	})
 
 	w := lint.World{
-		Partial:  snap.Partial,
-		Speakers: announces || failsOver,
-		Services: sketch.Services,
-		Ports:    sketch.Ports(),
-		StandIns: sketch.StandIns(),
-		Setup:    sketch.Setup,
+		Partial:   snap.Partial,
+		PodRanges: sketch.PodRanges,
+		Speakers:  announces || failsOver,
+		Services:  sketch.Services,
+		Ports:     sketch.Ports(),
+		StandIns:  sketch.StandIns(),
+		Setup:     sketch.Setup,
 	}
 	sketch.Filter = sketch.IdentityFilter()
 

@@ -25,7 +25,7 @@ type Input struct {
 	Unread       []Unread
 	Accept       []string // unknown names and unread places that do not change the verdict; a * at the end matches any rest
 	IngressPods  string   // empty: those of Envoy Gateway
-	// Sketch returns the pods and policies under a value of ingress-pods.
+	// Sketch returns the pods and policies under a value of ingress-pods. It may be nil if the documents have no routes.
 	Sketch func(ingressPods string) (simulate.Sketch, error)
 }
 
@@ -45,6 +45,7 @@ type checker struct {
 	usesIngress, usesDSR bool
 	bgpSecrets           []string
 	hostPolicies         []k8s.Object
+	policies             []validPolicy
 	pools                []*lbconfig.Pool
 	accepted             []string // unknown names
 }
@@ -69,6 +70,7 @@ func Check(in Input) Report {
 	c.deriveValues()
 	c.checkPublishedAPIServer()
 	c.checkSpeakerPort()
+	c.checkMeanings()
 
 	if len(c.accepted) > 0 {
 		c.Unseen = append(c.Unseen, "the meaning of the accepted names "+strings.Join(c.accepted, ", "))
@@ -78,7 +80,7 @@ func Check(in Input) Report {
 	}
 	c.Unseen = append(c.Unseen,
 		"the nodes' kernels and the routers; see https://weirnet.github.io/weir/kubernetes/#requirements",
-		"valid policies that change their meaning; run weir policy lint, and see https://weirnet.github.io/weir/migrate/#policies-that-change-their-meaning")
+		"other valid policies that change their meaning; run weir policy lint, and see https://weirnet.github.io/weir/migrate/#policies-that-change-their-meaning")
 
 	c.conclude()
 	return c.Report

@@ -3,8 +3,9 @@
 // unnoticed.
 //
 // Check classifies the input (table.go), tries the objects with Weir's own parsers (objects.go,
-// balancers.go), judges the ways from a new gateway to the backends (gateways.go) and those to the API
-// server (apiserver.go), and derives the values for Weir's chart (values.go).
+// balancers.go), finds the policies that change their meaning (meaning.go), judges the ways from a new
+// gateway to the backends (gateways.go) and those to the API server (apiserver.go), and derives the
+// values for Weir's chart (values.go).
 //
 // # Neighbours
 //

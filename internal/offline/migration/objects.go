@@ -79,7 +79,12 @@ func (c *checker) checkPolicy(o object) {
 	if err == nil {
 		policies, err = k8s.Translate(parsed, k8s.Options{})
 	}
-	c.addParsed(o, err)
+	if err != nil {
+		c.addParsed(o, err)
+	} else {
+		c.policies = append(c.policies, validPolicy{o.String(), parsed})
+		c.checkIdleDefaultDeny(o)
+	}
 
 	if slices.ContainsFunc(policies, func(p *types.Policy) bool { return p.Nodes }) {
 		c.hostPolicies = append(c.hostPolicies, parsed)

@@ -69,7 +69,7 @@ var settingRules = []rule{
 		k8sClusterNetworkPolicy.enabled enable-k8s-cluster-network-policy enableNonDefaultDenyPolicies=true
 		daemon.enableSourceIPVerification=true enableInternalTrafficPolicy svcSourceRangeCheck nodePort.enableHealthCheck`, ""},
 
-	{Tuning, `hubble.ui.enabled=true`, "the page of flows runs on your own machine; use weir ui"},
+	{Works, `hubble.ui.enabled=true`, "the values turn on Weir's own page of flows; give it an address as in https://weirnet.github.io/weir/ui/#in-the-cluster"},
 	// Functions that are off, and the options of those that other rules or their objects decide.
 	{Tuning, `eni.* azure.* alibabacloud.* ipam.multiPool* ipam.operator.autoCreate* clustermesh.* clustermesh-* max-connected-clusters
 		cluster.id cluster-id egressGateway.* egress-gateway-* enable-egress-gateway=off enable-ipv4-egress-gateway=off
@@ -178,7 +178,7 @@ var annotationRules = []rule{
 	{Works, `lbipam.cilium.io/ips lbipam.cilium.io/sharing-key lbipam.cilium.io/sharing-cross-namespace io.cilium/lb-ipam-ips
 		io.cilium/lb-ipam-sharing-key io.cilium/lb-ipam-sharing-cross-namespace service.cilium.io/forwarding-mode=dsr|snat`, ""},
 	{Tuning, `service.cilium.io/lb-algorithm policy.cilium.io/no-track-port io.cilium.no-track-port network.cilium.io/* io.cilium.network.*
-		cilium.io/cilium-* ingress.cilium.io/* service.cilium.io/global=off lbipam.cilium.io/sharing-permit-different-pods=off`, ""},
+		cilium.io/cilium-* cilium.io/hubble-* ingress.cilium.io/* service.cilium.io/global=off lbipam.cilium.io/sharing-permit-different-pods=off`, ""},
 	{Unsupported, `ipam.cilium.io/*`, noPodPools},
 	{Works, `service.cilium.io/global service.cilium.io/shared service.cilium.io/affinity service.cilium.io/global-sync-endpoint-slices=true
 		io.cilium/global-service io.cilium/shared-service io.cilium/service-affinity`, ""},

@@ -104,6 +104,7 @@ func (c *checker) deriveGeneral() {
 
 	for _, v := range []struct{ path, configKey, helmKey string }{
 		{"relay.enabled", "hubble-listen-address", "hubble.relay.enabled"},
+		{"ui.enabled", "", "hubble.ui.enabled"},
 		{"metrics.enabled", "prometheus-serve-addr", "prometheus.enabled"},
 		{"metrics.flows", "hubble-metrics", "hubble.metrics.enabled"},
 	} {

@@ -519,6 +519,9 @@ func (p part) portPath(r *types.Rule, i int) string {
 func (l *linter) portHint(n types.NamedPort) string {
 	var known []string
 	for _, p := range l.world.Pods {
+		if p.NamedPorts[n] != 0 {
+			return " (only other pods have it, such as " + p.Name + ")"
+		}
 		for o := range p.NamedPorts {
 			if o.Name == n.Name && o.Proto != n.Proto {
 				return " (" + p.Name + " gives it for " + o.Proto.String() + ")"

@@ -52,9 +52,11 @@ func (l *linter) blocks(p part) {
 				l.report(p, NothingLeft, p.peerPath(r, i), "remove an except, or the block", "the excepts cover the whole block %s, so it matches nobody", c.Prefix)
 				continue
 			}
-			if c.Pods && c.Prefix.Bits() == 0 && p.object.HasField("spec.podSelector") && !slices.ContainsFunc(c.Except, mayHoldPods) && !slices.ContainsFunc(r.Peers, isEveryPod) {
-				l.report(p, BlockOfPods, p.peerPath(r, i), "if you mean only addresses outside the cluster, list the pod prefixes under except",
-					"the ipBlock %s also matches every pod, which it does not in Cilium", c.Prefix)
+			if c.Pods && p.object.HasField("spec.podSelector") {
+				if pods := l.podsIn(c); pods != "" && !slices.ContainsFunc(r.Peers, isEveryPod) {
+					l.report(p, BlockOfPods, p.peerPath(r, i), "if you mean only addresses outside the cluster, list the pod prefixes under except",
+						"the ipBlock %s also matches %s, which it does not in Cilium", c.Prefix, pods)
+				}
 			}
 			if who, n := l.inhabitants(c); n > 0 && !c.MatchesInside() {
 				l.dead[r.Ref.Key()] = true
@@ -63,6 +65,36 @@ func (l *linter) blocks(p part) {
 			}
 		}
 	}
+}
+
+// podsIn describes the pods that a block has after its excepts; "" if there is no sign of any.
+func (l *linter) podsIn(c *types.CIDRPeer) string {
+	isKnown := len(l.known.addrs)+len(l.world.PodRanges) > 0
+	example := l.podInBlock(c)
+	if c.Prefix.Bits() == 0 && !slices.ContainsFunc(c.Except, mayHoldPods) && (example != "" || !isKnown) {
+		return "every pod"
+	}
+	return example
+}
+
+// podInBlock describes the first known pod range, or else the first pod, that a block has after its excepts.
+func (l *linter) podInBlock(c *types.CIDRPeer) string {
+	for _, r := range l.world.PodRanges {
+		common := r.Prefix.Masked()
+		if c.Prefix.Bits() > common.Bits() {
+			common = c.Prefix
+		}
+		if r.Prefix.Overlaps(c.Prefix) && !covered(common, c.Except) {
+			return "pods in " + common.String()
+		}
+	}
+
+	for _, a := range l.known.addrsIn(c.Prefix) {
+		if !slices.ContainsFunc(c.Except, func(e netip.Prefix) bool { return e.Contains(a.Addr) }) {
+			return "pods such as " + l.world.Pods[a.pod].Name
+		}
+	}
+	return ""
 }
 
 func isEveryPod(p types.Peer) bool {

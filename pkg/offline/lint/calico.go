@@ -68,6 +68,9 @@ func (l *linter) calicoTypes(p part) {
 func (l *linter) calicoSelections(parts []part) {
 	p := parts[0]
 	for _, m := range p.missing {
+		if m.Parts.Service == apiServerService {
+			continue
+		}
 		mayBeElsewhere := m.Parts.Kind != diagnosis.MissingService || strings.HasPrefix(m.Parts.Service, kubeSystem+"/")
 		l.reportUnsure(mayBeElsewhere, func() {
 			l.report(p, NoReference, m.Path, m.Parts.Fix, "%s: %s", m.Path, m.Parts.Cause)

@@ -20,6 +20,7 @@ type cluster struct {
 	*simulate.Cluster
 	pods     []simulate.Pod
 	subjects []*policy.SelectorPolicy                      // one for all pods that the same rules govern in the same way
+	origins  map[*policy.SelectorPolicy]origin             // of the subjects: that of the likeliest pod which each stands for
 	ports    map[identity.NumericIdentity]string           // the named ports of an identity's pods
 	names    map[identity.NumericIdentity]types.NamedPorts // those of one of these pods
 	kinds    map[identity.NumericIdentity]string           // "outside", "where" of a prefix that pods are in, or "who"
@@ -27,6 +28,15 @@ type cluster struct {
 	classes [][]identity.NumericIdentity
 	numbers map[types.NamedPort][]uint16 // see numbersOf
 }
+
+// origin says how likely it is that a pod exists. The likeliest comes first.
+type origin int
+
+const (
+	knownPod     origin = iota
+	plainWitness        // it has only the labels that a selector asks for
+	oddWitness          // it also has some that another selector excludes
+)
 
 // classify fills in kinds and classes.
 func (c *cluster) classify() {
@@ -97,7 +107,8 @@ func (l *linter) newCluster(more []simulate.Pod) (*cluster, error) {
 		w.Policies = append(w.Policies, p.policy)
 	}
 	next := netip.MustParseAddr("0.0.0.1") // of a block that nobody uses
-	for _, p := range slices.Concat(l.distinctPods(), more) {
+	known := l.distinctPods()
+	for _, p := range slices.Concat(known, more) {
 		if len(p.Addrs) == 0 {
 			p.Addrs = []netip.Addr{next}
 			next = next.Next()
@@ -125,18 +136,26 @@ func (l *linter) newCluster(more []simulate.Pod) (*cluster, error) {
 	ports := map[identity.NumericIdentity]string{}
 	names := map[identity.NumericIdentity]types.NamedPorts{}
 	var subjects []*policy.SelectorPolicy
-	seen := map[string]bool{}
-	for _, p := range w.Pods {
+	seen := map[string]*policy.SelectorPolicy{}
+	origins := map[*policy.SelectorPolicy]origin{}
+	for i, p := range w.Pods {
+		from := knownPod
+		if i >= len(known) {
+			from = l.origins[p.Labels.Key()]
+		}
 		if ends, _ := c.Ends(p.Name); len(ends) > 0 {
 			ports[ends[0].Identity] += portsText(p.NamedPorts) + ";"
 			names[ends[0].Identity] = p.NamedPorts
 			sp := c.Policy(ends[0])
-			if key := subjectKey(sp); !seen[key] {
-				seen[key], subjects = true, append(subjects, sp)
+			key := subjectKey(sp)
+			if seen[key] == nil {
+				seen[key], origins[sp] = sp, from
+				subjects = append(subjects, sp)
 			}
+			origins[seen[key]] = min(origins[seen[key]], from)
 		}
 	}
-	out := &cluster{Cluster: c, pods: w.Pods, subjects: subjects, ports: ports, names: names, numbers: map[types.NamedPort][]uint16{}}
+	out := &cluster{Cluster: c, pods: w.Pods, subjects: subjects, origins: origins, ports: ports, names: names, numbers: map[types.NamedPort][]uint16{}}
 	out.classify()
 	return out, nil
 }
@@ -202,11 +221,11 @@ func (l *linter) madeUpPods() (pods []simulate.Pod, unsure map[string]bool, crow
 		}
 	})
 	ports := l.freePorts(unsure)
-	seen := map[string]bool{}
+	l.origins = map[string]origin{}
 	add := func(a labels.LabelArray) {
 		a = l.completed(a)
-		if !seen[a.Key()] {
-			seen[a.Key()] = true
+		if _, seen := l.origins[a.Key()]; !seen {
+			l.origins[a.Key()] = oddWitness
 			pods = append(pods, simulate.Pod{Name: fmt.Sprintf("made-up/%d", len(pods)), Labels: a, NamedPorts: ports})
 		}
 	}
@@ -226,6 +245,12 @@ func (l *linter) madeUpPods() (pods []simulate.Pod, unsure map[string]bool, crow
 				add(a)
 			}
 			asked[s.Key()] = complete
+
+			plain, _ := witnesses(s, nil)
+			for _, a := range plain {
+				add(a)
+				l.origins[l.completed(a).Key()] = plainWitness
+			}
 		}
 		if complete {
 			return

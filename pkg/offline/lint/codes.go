@@ -31,7 +31,7 @@ var (
 	HostBits          = Code{"WL114", "host-bits", "An address block has host bits set. Weir ignores them, but Kubernetes 1.36 refuses such an ipBlock."}
 	MisleadingForm    = Code{"WL115", "misleading-form", "A cilium.io policy has a form that does not mean what it seems to, such as a null, an empty list of ports or of requests, or an octal port."}
 	EntityIngress     = Code{"WL116", "entity-ingress", "The entity ingress stands for Cilium's own gateway, so it matches no traffic in Weir without the setting ingress-pods."}
-	BlockOfPods       = Code{"WL117", "block-of-pods", "An ipBlock for the whole internet also matches the pods of the cluster; in Cilium it does not."}
+	BlockOfPods       = Code{"WL117", "block-of-pods", "An ipBlock also matches the pods whose addresses it contains; in Cilium it does not."}
 	strayDash         = Code{"WL118", "stray-dash", "A namespace and the labels of pods are two peers where one was probably meant, so the whole namespace is allowed."}
 	notEnforced       = Code{"WL119", "not-enforced", "The cluster seems to run Weir or another plugin that does not enforce Calico's policies."}
 	everyNamespace    = Code{"WL120", "every-namespace", "An empty peer selector in a clusterwide policy matches the pods of all namespaces, not those of the same one."}
@@ -79,6 +79,7 @@ var (
 	QUICBypass          = Code{"WL508", "quic-bypass", "UDP port 443 is open beside serverNames on TCP port 443, so HTTP/3 reaches every name."}
 	SearchDomains       = Code{"WL509", "search-domains", "DNS rules for the cluster's resolver refuse the search domains of Kubernetes, so the pods resolve no Service."}
 	startTLS            = Code{"WL510", "starttls", "A rule has serverNames on the port of a protocol that begins in plain text, such as PostgreSQL or SMTP, whose clients are denied."}
+	UnnamedResolver     = Code{"WL511", "unnamed-resolver", "A DNS rule allows any outside resolver, so the answers of such a resolver open nothing for toFQDNs."}
 
 	LocksOutSSH       = Code{"WL601", "locks-out-ssh", "Host policies let nobody connect to port 22 of a node."}
 	LocksOutAPIServer = Code{"WL602", "locks-out-api-server", "Host policies keep a node's kubelet from the API server, or other nodes from an API server on the node."}
@@ -123,7 +124,7 @@ func Codes() []Code {
 		NoNamespace, NoSubject, NoPeer, OtherNamespace, UnknownPort, HostNetworkOnly, NoReference, NoNamespaceObject, HostNetworkPeer, servicePort, nearNamespace, unknownCluster,
 		Overridden, Shadowed, RedundantPeer, oneEnd, denyMissesPeer, unevenService, serviceAddress, clientAddress, broadRule, serviceDetour, widensIsolated,
 		OpenToWorld, OpenToOutside, ReleaseLabel, IdentityCost,
-		ParserConflict, L7Opened, NameWithoutDNS, DNSBypass, NeverMatches, HostWithoutPort, ServerNameUnchecked, QUICBypass, SearchDomains, startTLS,
+		ParserConflict, L7Opened, NameWithoutDNS, DNSBypass, NeverMatches, HostWithoutPort, ServerNameUnchecked, QUICBypass, SearchDomains, startTLS, UnnamedResolver,
 		LocksOutSSH, LocksOutAPIServer, locksOutSpeakers,
 	}
 }

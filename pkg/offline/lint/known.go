@@ -4,6 +4,7 @@ import (
 	"iter"
 	"net/netip"
 	"slices"
+	"sort"
 
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/offline/simulate"
@@ -104,15 +105,18 @@ func (k *known) mayBeSystem(s labels.Selector) bool {
 // inside returns the place of the last pod with an address in the prefix, and how
 // many of the addresses lie there.
 func (k *known) inside(p netip.Prefix) (pod, n int) {
-	p = p.Masked()
-	first, _ := slices.BinarySearchFunc(k.addrs, p.Addr(), func(a podAddr, b netip.Addr) int { return a.Compare(b) })
-	for _, a := range k.addrs[first:] {
-		if !p.Contains(a.Addr) {
-			break
-		}
+	for _, a := range k.addrsIn(p) {
 		pod, n = max(pod, a.pod), n+1
 	}
 	return pod, n
+}
+
+// addrsIn returns the addresses of pods in a prefix.
+func (k *known) addrsIn(p netip.Prefix) []podAddr {
+	p = p.Masked()
+	first, _ := slices.BinarySearchFunc(k.addrs, p.Addr(), func(a podAddr, b netip.Addr) int { return a.Compare(b) })
+	rest := k.addrs[first:]
+	return rest[:sort.Search(len(rest), func(i int) bool { return !p.Contains(rest[i].Addr) })]
 }
 
 // podSet finds pods by their labels.

@@ -31,6 +31,7 @@ type World struct {
 	Pods       []simulate.Pod                   // governed by policies; a pod may have no address yet
 	HostPods   []simulate.Pod                   // of the host network
 	Nodes      []simulate.Host                  // with their addresses
+	PodRanges  []simulate.PodRange              // from which pods get their addresses; empty: unknown
 	Namespaces []Namespace                      // all that are known; empty: unknown
 	Partial    bool                             // objects that may create pods and namespaces were not read
 	Services   map[string]*workload.Service     // by namespace/name
@@ -175,6 +176,7 @@ type linter struct {
 	typos   map[string]bool // reasons of findings that are probably misspellings
 	outside map[string]bool // reasons of findings about namespaces that others probably own
 	known   *known
+	origins map[string]origin // of the made-up pods, by the key of their labels
 	parts   []part
 	found   []Finding
 	leftOut []string

@@ -199,7 +199,7 @@ func TestCIDROfPods(t *testing.T) {
 		require.Equal(t, want, codes(fs), cidr)
 	}
 	fs := Run(objects(t, np+"  podSelector: {}\n  policyTypes: [Egress]\n  egress: [{to: [{ipBlock: {cidr: 10.1.0.9/32}}]}]\n"), w, k8s.Options{ClusterName: "default"})
-	require.Empty(t, fs, "an ipBlock matches pods")
+	require.Equal(t, "WL117", codes(fs), "an ipBlock matches pods, unlike in Cilium")
 }
 
 // Without pods nothing is said of what selectors match; shadows are found all the same.

@@ -9,19 +9,22 @@ import (
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/target"
 	wtypes "github.com/weirnet/weir/pkg/types"
 )
 
 // effect holds the findings about a rule with an L7 part or names, over all subjects and peers.
 type effect struct {
-	limits     bool                     // the proxy refuses some request of some peer
-	openedBy   string                   // a rule beside it that allows every request
-	conflict   *policy.ResolvedRule     // a rule with another parser that meets this one
-	bypass     string                   // a way around this DNS rule
-	unlearned  map[types.NameMatch]bool // names that some subject cannot look up
-	unchecked  bool                     // some subject of this TLS rule has no DNS rule
-	quic       string                   // a rule that opens UDP port 443 beside this TLS rule
-	noServices bool                     // some subject of this DNS rule may look up no name of the cluster
+	limits     bool                                    // the proxy refuses some request of some peer
+	openedBy   string                                  // a rule beside it that allows every request
+	conflict   *policy.ResolvedRule                    // a rule with another parser that meets this one
+	bypass     string                                  // a way around this DNS rule
+	unlearned  map[types.NameMatch]bool                // names that some subject cannot look up
+	unnamed    map[types.NameMatch]target.OpenResolver // names that some subject may look up at any outside resolver
+	likeliest  origin                                  // of the subjects of an egress rule
+	unchecked  bool                                    // some subject of this TLS rule has no DNS rule
+	quic       string                                  // a rule that opens UDP port 443 beside this TLS rule
+	noServices bool                                    // some subject of this DNS rule may look up no name of the cluster
 }
 
 // effects are by RuleRef.Key.
@@ -30,7 +33,7 @@ type effects map[string]*effect
 func (all effects) of(r types.RuleRef) *effect {
 	key := r.Key()
 	if all[key] == nil {
-		all[key] = &effect{unlearned: map[types.NameMatch]bool{}}
+		all[key] = &effect{unlearned: map[types.NameMatch]bool{}, unnamed: map[types.NameMatch]target.OpenResolver{}, likeliest: oddWitness}
 	}
 	return all[key]
 }
@@ -41,6 +44,13 @@ func (l *linter) proxies(c *cluster) {
 		return
 	}
 	all := effects{}
+	for _, sp := range c.subjects {
+		for i := range sp.Egress.Rules {
+			e := all.of(sp.Egress.Rules[i].Ref)
+			e.likeliest = min(e.likeliest, c.origins[sp])
+		}
+	}
+
 	for _, sp := range c.subjects {
 		all.direction(c, sp, types.Ingress)
 		all.names(c, sp, all.direction(c, sp, types.Egress))
@@ -64,6 +74,12 @@ func (l *linter) reportEffect(p part, r *types.Rule, e *effect) {
 			if len(l.found) > before {
 				l.found[before].Unsure = l.world.Partial && l.mayLookUp(p, peer.Name)
 			}
+		}
+		if open, found := e.unnamed[peer.Name]; found {
+			l.reportUnsure(open.AlsoInside, func() {
+				l.report(p, UnnamedResolver, p.peerPath(r, i), "name the resolver in that rule, by toEndpoints or toCIDR",
+					"%s allows lookups at any resolver, so an outside one opens nothing for %s unless it is among dns-servers", open.Rule, peer.Name)
+			})
 		}
 	}
 	switch {
@@ -140,18 +156,38 @@ func (all effects) names(c *cluster, sp *policy.SelectorPolicy, openDNS bool) {
 			lookups, e.bypass = append(lookups, r.L7.DNS...), cmp.Or(e.bypass, bypass(c, sp))
 		}
 	}
-	if openDNS {
-		return
+
+	own := all.judgedBy(c, sp)
+	if !openDNS {
+		own.serverNames(sp, lookups)
+		own.searchDomains(sp, lookups)
 	}
-	all.serverNames(sp, lookups)
-	all.searchDomains(sp, lookups)
 	for i := range sp.Egress.Rules {
-		for _, peer := range sp.Egress.Rules[i].Peers {
-			if peer.Name != "" && !canLookUp(lookups, peer.Name) {
-				all.of(sp.Egress.Rules[i].Ref).unlearned[peer.Name] = true
+		r := &sp.Egress.Rules[i]
+		for _, peer := range r.Peers {
+			if peer.Name == "" {
+				continue
+			}
+			if open, found := target.OpenResolverFor(&sp.Egress, peer.Name); found {
+				own.of(r.Ref).unnamed[peer.Name] = open
+			} else if !openDNS && !canLookUp(lookups, peer.Name) {
+				own.of(r.Ref).unlearned[peer.Name] = true
 			}
 		}
 	}
+}
+
+// judgedBy returns the effects of the egress rules that govern no likelier pod than a subject.
+// A made-up pod lacks a DNS rule as soon as it has a label which that rule excludes, and that says nothing about real pods.
+func (all effects) judgedBy(c *cluster, sp *policy.SelectorPolicy) effects {
+	own := effects{}
+	for i := range sp.Egress.Rules {
+		ref := sp.Egress.Rules[i].Ref
+		if e := all.of(ref); e.likeliest == c.origins[sp] {
+			own[ref.Key()] = e
+		}
+	}
+	return own
 }
 
 func canLookUp(lookups []types.NameMatch, name types.NameMatch) bool {

@@ -15,6 +15,9 @@ import (
 	"github.com/weirnet/weir/pkg/spell"
 )
 
+// apiServerService is in every cluster, written down or not.
+const apiServerService = "default/kubernetes"
+
 // selects checks what a policy selects among what is known.
 func (l *linter) selects(p part) {
 	if contradiction(p.policy.Subject) != "" {
@@ -29,7 +32,7 @@ func (l *linter) selects(p part) {
 		return
 	}
 	for _, m := range p.missing {
-		if m.Parts.Service == "default/kubernetes" { // every cluster has this Service
+		if m.Parts.Service == apiServerService {
 			continue
 		}
 		l.report(p, NoReference, m.Path, m.Parts.Fix, "%s: %s", m.Path, m.Parts.Cause)
@@ -252,8 +255,11 @@ func (l *linter) valuesOf(key string) []string {
 	return values
 }
 
-// meant is ", did you mean X" for the nearest of the words, if one is near.
+// meant is ", did you mean X" for the nearest of the words, if one is near and the word itself is not known.
 func (l *linter) meant(word string, known []string) string {
+	if slices.Contains(known, word) {
+		return ""
+	}
 	letters := func(s string) string { return string(slices.Sorted(slices.Values([]byte(s)))) }
 
 	best, distance := "", 3

@@ -72,3 +72,21 @@ specs:
             serverNames: [example.com] # want WL508
           - ports: [{port: "5432"}]
             serverNames: [example.com] # want WL510
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: roamer, namespace: tls, labels: {app: roamer}}
+spec: {containers: [{name: c, image: i}]}
+---
+apiVersion: cilium.io/v2
+kind: CiliumNetworkPolicy
+metadata: {name: any-resolver, namespace: tls}
+spec:
+  endpointSelector: {matchLabels: {app: roamer}}
+  egress:
+    - toEntities: [world]
+      toPorts:
+        - ports: [{port: "53"}]
+          rules: {dns: [{matchPattern: "*"}]}
+    - toFQDNs:
+        - matchName: example.org # want WL511
