@@ -3,8 +3,6 @@ package workspace
 import (
 	"fmt"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/weirnet/weir/internal/offline/chartalone"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
@@ -12,7 +10,10 @@ import (
 
 // MayBeAbsent reports whether the cluster can lack a policy, because it is a hook or its deployer skips it.
 func MayBeAbsent(policy k8s.Object) bool {
-	meta, ok := policy.Value.(metav1.Object)
+	meta, ok := policy.Value.(interface {
+		GetAnnotations() map[string]string
+		GetLabels() map[string]string
+	})
 	return ok && chartalone.MayBeAbsent(meta.GetAnnotations(), meta.GetLabels())
 }
 
