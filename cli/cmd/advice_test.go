@@ -203,7 +203,7 @@ var adviceCases = []adviceCase{
 
 		s.Setenv("KUBECONFIG", kubeconfigOf(s.T, func(w http.ResponseWriter, r *http.Request) {
 			answer, isKnown := map[string]string{
-				"/apis":                      `{"groups": [{"name": "networking.k8s.io", "versions": [{"version": "v1"}]}]}`,
+				"/apis":                      `{"groups": [{"name": "networking.k8s.io", "versions": [{"groupVersion": "networking.k8s.io/v1", "version": "v1"}]}]}`,
 				"/apis/networking.k8s.io/v1": `{"resources": [{"name": "networkpolicies"}]}`,
 				"/apis/networking.k8s.io/v1/networkpolicies": `{"items": [` + invalid + `]}`,
 			}[r.URL.Path]

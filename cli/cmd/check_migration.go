@@ -86,10 +86,9 @@ func (o *offline) migrationInput(ctx context.Context, args []string, valuesFile 
 	paths := []string{folderArg(args)}
 	if live {
 		paths = nil
-		if options, err = o.withCluster(options); err != nil {
+		if options, err = o.withClusterObjects(options); err != nil { // the migration ends a second engine
 			return in, err
 		}
-		options.Engine = "" // the migration ends it
 	}
 	in.IngressPods = options.IngressPods
 

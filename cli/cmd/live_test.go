@@ -17,7 +17,10 @@ import (
 
 // kubeconfigOf writes a kubeconfig with the context "test" for a server of the test.
 func kubeconfigOf(t *testing.T, handler http.HandlerFunc) string {
-	server := httptest.NewServer(handler)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		handler(w, r)
+	}))
 	t.Cleanup(server.Close)
 	path := filepath.Join(t.TempDir(), "config")
 	require.NoError(t, os.WriteFile(path, fmt.Appendf(nil, `current-context: test
@@ -83,7 +86,8 @@ func TestAClusterThatCannotBeAskedGivesTheNextStep(t *testing.T) {
 
 func TestLiveObjectsTellUnreadKindsFromAbsentOnes(t *testing.T) {
 	answers := map[string]string{
-		"/apis":                          `{"groups": [{"name": "networking.k8s.io", "versions": [{"version": "v1"}]}, {"name": "crd.projectcalico.org", "versions": [{"version": "v1"}]}]}`,
+		"/api":                           `{}`,
+		"/apis":                          `{"groups": [{"name": "networking.k8s.io", "versions": [{"groupVersion": "networking.k8s.io/v1", "version": "v1"}]}, {"name": "crd.projectcalico.org", "versions": [{"groupVersion": "crd.projectcalico.org/v1", "version": "v1"}]}]}`,
 		"/apis/networking.k8s.io/v1":     `{"resources": [{"name": "networkpolicies"}]}`,
 		"/apis/crd.projectcalico.org/v1": `{"resources": [{"name": "networkpolicies"}, {"name": "globalnetworkpolicies"}, {"name": "tiers"}]}`,
 		"/apis/crd.projectcalico.org/v1/networkpolicies":       `{}`,

@@ -11,7 +11,6 @@ import (
 	"github.com/weirnet/weir/cli/internal/kubeclient"
 	"github.com/weirnet/weir/cli/internal/livecluster"
 	"github.com/weirnet/weir/internal/egress"
-	"github.com/weirnet/weir/pkg/source"
 )
 
 // agentSettings are those that say how the objects of a cluster count.
@@ -40,36 +39,30 @@ func (l *liveCluster) agentSettings(ctx context.Context) (settings agentSettings
 	}
 
 	text := configMap.Data["weir.yaml"]
+	if err := yaml.Unmarshal([]byte(text), &settings); err != nil {
+		return agentSettings{}, err
+	}
+
 	const document = "---\n{apiVersion: v1, kind: ConfigMap, metadata: {name: weir, namespace: %q}, data: {weir.yaml: %q}}\n"
 	settings.configMap = fmt.Sprintf(document, installed.Namespace, text)
-	err = yaml.Unmarshal([]byte(text), &settings)
-	return settings, err
+	return settings, nil
 }
 
-// addAgentSettings adds the chart's ConfigMap to the objects of a cluster that runs Weir.
-func (l *liveCluster) addAgentSettings(ctx context.Context, o *livecluster.Objects) (warnings []source.Problem) {
-	if !bytes.Contains(o.Text, []byte("app.kubernetes.io/name: weir\n")) {
+// settingsWarning words a failure of agentSettings. That is worth a warning only if the cluster runs Weir.
+func settingsWarning(o livecluster.Objects, err error) []string {
+	if err == nil || kubeclient.IsNotInstalled(err) || !bytes.Contains(o.Text, []byte("app.kubernetes.io/name: weir\n")) {
 		return nil
 	}
-
-	settings, err := l.agentSettings(ctx)
-	if err != nil && !kubeclient.IsNotInstalled(err) {
-		text := fmt.Sprintf("not read: the agents' settings (%v); verdicts on load balancers and DNS caches assume the defaults", err)
-		return []source.Problem{{File: o.Name, Warning: true, Text: text}}
-	}
-	o.Text = append(o.Text, settings.configMap...)
-	return nil
+	return []string{fmt.Sprintf("not read: the agents' settings (%v); verdicts on load balancers and DNS caches assume the defaults", err)}
 }
 
 // hasIdleGateways reports whether the cluster has egress gateway policies that nothing obeys.
 // In chained mode, the other plugin may obey them.
-func (l *liveCluster) hasIdleGateways(ctx context.Context, o livecluster.Objects) bool {
+func (s agentSettings) hasIdleGateways(o livecluster.Objects) bool {
 	if !hasGatewayPolicies(o) && !slices.ContainsFunc(o.Unread, isUnreadGateway) {
 		return false
 	}
-
-	settings, err := l.agentSettings(ctx)
-	return err == nil && fmt.Sprint(settings.EgressGateway) != "true" && fmt.Sprint(settings.Chained) != "true"
+	return fmt.Sprint(s.EgressGateway) != "true" && fmt.Sprint(s.Chained) != "true"
 }
 
 func hasGatewayPolicies(o livecluster.Objects) bool {

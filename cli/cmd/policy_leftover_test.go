@@ -138,7 +138,7 @@ func TestUnusedNamesALeftoverOnlyIfItKnowsTheCluster(t *testing.T) {
 
 	hidesPolicies := kubeconfigOf(t, func(w http.ResponseWriter, r *http.Request) {
 		answer := map[string]string{
-			"apis": `{"groups": [{"name": "networking.k8s.io", "versions": [{"version": "v1"}]}]}`,
+			"apis": `{"groups": [{"name": "networking.k8s.io", "versions": [{"groupVersion": "networking.k8s.io/v1", "version": "v1"}]}]}`,
 			"v1":   `{"resources": [{"name": "networkpolicies"}]}`,
 			"pods": `{"items": [{"metadata": {"name": "db-0", "namespace": "shop", "labels": {"app": "db"}}}]}`,
 		}[path.Base(r.URL.Path)]

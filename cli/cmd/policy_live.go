@@ -2,11 +2,13 @@ package cmd
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/cli/internal/workspace"
 	"github.com/weirnet/weir/internal/egress"
+	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
 )
@@ -45,8 +47,21 @@ func (in *input) openArgs(options workspace.Options, paths []string) (*workspace
 	return workspace.Open(options, paths...)
 }
 
-// withCluster reads the cluster, and returns options that have its objects and the ingress-pods of its agents.
+// withCluster reads the cluster, and returns options that have its objects, its second engine and the ingress-pods of its agents.
 func (in *input) withCluster(options workspace.Options) (workspace.Options, error) {
+	options, err := in.withClusterObjects(options)
+	if err != nil || options.Enforcement == types.ModeNever {
+		return options, err
+	}
+
+	engine, err := in.live.cluster().Engine(in.command.Context())
+	options.Engine = engine.Name
+	addWarnings(options.Cluster, engineWarnings(engine, err)...)
+	return options, nil
+}
+
+// withClusterObjects is withCluster without the second engine.
+func (in *input) withClusterObjects(options workspace.Options) (workspace.Options, error) {
 	ctx := in.command.Context()
 	objects, err := in.live.cluster().Objects(ctx)
 	if err != nil {
@@ -57,14 +72,16 @@ func (in *input) withCluster(options workspace.Options) (workspace.Options, erro
 		options.Namespace.Value = objects.ContextNamespace
 	}
 
+	settings, unread := in.live.agentSettings(ctx)
+	warnings := settingsWarning(objects, unread)
+	objects.Text = append(objects.Text, settings.configMap...)
+
 	if !in.command.Flags().Changed("ingress-pods") {
-		options.IngressPods, err = in.live.ingressPods(ctx)
-		if options.Warn != nil {
-			options.Warn(ingressPodsWarning(objects, err)...)
-		}
+		options.IngressPods = strings.Join(settings.IngressPods, ",")
+		warnings = append(warnings, ingressPodsWarning(objects, unread)...)
 	}
 
-	if in.live.hasIdleGateways(ctx, objects) {
+	if unread == nil && settings.hasIdleGateways(objects) {
 		objects.Unread = slices.DeleteFunc(objects.Unread, isUnreadGateway)
 		options.SkipKinds = append(slices.Clip(options.SkipKinds), egress.Kind)
 		if options.Warn != nil && hasGatewayPolicies(objects) {
@@ -73,16 +90,24 @@ func (in *input) withCluster(options workspace.Options) (workspace.Options, erro
 		}
 	}
 
-	unread := in.live.addAgentSettings(ctx, &objects)
-	if options.Warn != nil {
-		options.Warn(unread...)
+	if options.Cluster, err = objects.AsCluster(options.Exclude, options.SkipKinds); err != nil {
+		return options, err
 	}
+	addWarnings(options.Cluster, warnings...)
+	return options, nil
+}
 
-	// A failure needs no warning of its own, because the same kinds are among the objects.
-	if engine, _ := in.live.cluster().Engine(ctx); options.Enforcement != types.ModeNever {
-		options.Engine = engine.Name
+// addWarnings notes what was not read of a cluster, so that every command reports it.
+func addWarnings(cluster *workspace.Cluster, texts ...string) {
+	for _, text := range texts {
+		cluster.Objects.Gaps = append(cluster.Objects.Gaps, source.Problem{File: cluster.Name, Warning: true, Text: text})
 	}
+}
 
-	options.Cluster, err = objects.AsCluster(options.Exclude, options.SkipKinds)
-	return options, err
+// engineWarnings says what a verdict leaves out of the second engine, given the result of the search for it.
+func engineWarnings(engine otherengine.Engine, unread error) []string {
+	if unread != nil {
+		return []string{"not checked: whether another plugin enforces policies too, and blocks what Weir lets pass: " + unread.Error()}
+	}
+	return engine.Doubts
 }

@@ -14,7 +14,7 @@ import (
 // clusterWithIdleWorker serves the namespace shop, in which db runs, and worker is scaled to zero.
 func clusterWithIdleWorker(t *testing.T, forbidden string) (kubeconfig string) {
 	answers := map[string]string{
-		"apis":       `{"groups": [{"name": "apps", "versions": [{"version": "v1"}]}]}`,
+		"apis":       `{"groups": [{"name": "apps", "versions": [{"groupVersion": "apps/v1", "version": "v1"}]}]}`,
 		"v1":         `{"resources": [{"name": "deployments"}]}`,
 		"namespaces": `{"items": [{"metadata": {"name": "shop"}}]}`,
 		"pods":       `{"items": [{"metadata": {"name": "db-0", "namespace": "shop", "labels": {"app": "db"}}}]}`,

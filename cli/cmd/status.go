@@ -56,8 +56,11 @@ func (a *app) status() *cobra.Command {
 				return err
 			}
 
-			engine, _ := live.cluster().Engine(c.Context()) // only the API server knows it; after an error, there may be one
+			engine, unread := live.cluster().Engine(c.Context()) // only the API server knows it
 			noteEngineBesideSwitch(engine, nodes)
+			if unread != nil && slices.ContainsFunc(nodes, mayBeChained) {
+				a.stderr().warn(engineWarnings(engine, unread)...)
+			}
 			if engine.Name != "" {
 				defer c.PrintErrf("note: the status leaves out what only %s blocks; see weir flows denied --live\n", engine.Name)
 			}

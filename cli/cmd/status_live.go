@@ -98,6 +98,9 @@ func (l *liveCluster) statuses(ctx context.Context) ([]remote.NodeStatus, error)
 	return nodes, calls.Wait()
 }
 
+// mayBeChained reports whether a node has answered, and may leave room for a second engine.
+func mayBeChained(n remote.NodeStatus) bool { return n.Status != nil && n.Status.Routing == "" }
+
 // noteEngineBesideSwitch adds the plugin that the emergency switch does not stop to the agents' warnings of it.
 func noteEngineBesideSwitch(engine otherengine.Engine, nodes []remote.NodeStatus) {
 	if engine.IsAbsent {

@@ -3,12 +3,11 @@ package cmd
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/internal/bothends"
-	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/cli/internal/kubeclient"
 	"github.com/weirnet/weir/pkg/target"
 )
 
@@ -18,26 +17,37 @@ func (a *app) whyInCluster(ctx context.Context, q whyQuestion, o *whyOptions) (g
 	o.request.Engine = engine.Name
 
 	e, err := o.live.why(ctx, q, o)
-	switch {
-	case err != nil:
-	case engine.HasCalicoPolicies:
-		a.stderr().warn("Calico's own policies were not judged; weir policy explain --live judges them")
-	case unread != nil && needsOtherKind(e):
-		a.stderr().warn("a plugin that enforces only NetworkPolicies may block this, and none could be looked for: " + unread.Error())
+	if err != nil {
+		return e, err
 	}
-	return e, err
+
+	if unread == nil || !o.live.routesPods(ctx) {
+		a.stderr().warn(engineWarnings(engine, unread)...)
+	}
+	if engine.HasCalicoPolicies {
+		a.stderr().warn("Calico's own policies were not judged; weir policy explain --live judges them")
+	}
+	if engine.HasEKSPolicies {
+		a.stderr().warn("the policies of networking.k8s.aws were not judged, and may block this")
+	}
+	return e, nil
 }
 
-// needsOtherKind reports whether a rule of another kind allows a connection at a pod that a NetworkPolicy isolates.
-func needsOtherKind(e gen.Explanation) bool {
-	isNetworkPolicy := func(p gen.PolicyRef) bool { return p.Kind == k8s.KindNetworkPolicy }
-	for _, j := range []*gen.DirectionVerdict{e.Egress, e.Ingress} {
-		isAllowedByRule := j != nil && j.Verdict == gen.VerdictAllow && j.Rule.Kind == gen.RulePolicy
-		if isAllowedByRule && !isNetworkPolicy(j.Rule.Policy) && slices.ContainsFunc(j.Isolating, isNetworkPolicy) {
-			return true
+// routesPods reports whether an agent says that Weir routes the pods' packets, which then bypass any other engine.
+// It needs no right besides those of weir why.
+func (l *liveCluster) routesPods(ctx context.Context) bool {
+	kube, pods, err := l.agents(ctx)
+	if err != nil {
+		return false
+	}
+
+	for node, pod := range pods.Agents {
+		if pod.Ready {
+			status, err := agentStatus(ctx, kube, pods, kubeclient.Node{Name: node})
+			return err == nil && status.Routing != ""
 		}
 	}
-	return slices.ContainsFunc(e.Parts, needsOtherKind)
+	return false
 }
 
 // why asks the agents of both ends.

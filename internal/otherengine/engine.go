@@ -17,6 +17,10 @@ type Engine struct {
 	IsAbsent bool   // the cluster's plugin is known, and enforces nothing
 	// HasCalicoPolicies says that the cluster has, or may have, Calico's own kinds.
 	HasCalicoPolicies bool
+	// HasEKSPolicies says the same of the kinds of EKS.
+	HasEKSPolicies bool
+	// Doubts are sentences on why its verdicts may differ from the computed ones.
+	Doubts []string
 }
 
 // IsNetworkPolicy reports whether an object is of the kind of Kubernetes.

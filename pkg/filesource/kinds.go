@@ -72,8 +72,13 @@ var harmlessKinds = map[string][]string{
 var harmlessGroups = []string{"audit.k8s.io", "kyverno.io", "policies.kyverno.io", "policy.cert-manager.io", "policy.sigstore.dev", "metallb.io",
 	"image.toolkit.fluxcd.io", "notification.toolkit.fluxcd.io", "source.toolkit.fluxcd.io", "source.extensions.fluxcd.io"}
 
-// policyGroups are the API groups whose objects may allow or deny traffic.
-var policyGroups = []string{"networking.k8s.io", "policy.networking.k8s.io", "cilium.io", "crd.projectcalico.org", "projectcalico.org", "crd.antrea.io"}
+// policyGroups are the API groups of the policies that an agent enforces.
+var policyGroups = []string{kinds.NetworkingGroup, kinds.PolicyGroup, kinds.CiliumGroup}
+
+// isPolicyGroup reports whether the objects of an API group may allow or deny traffic.
+func isPolicyGroup(group string) bool {
+	return slices.Contains(policyGroups, group) || k8s.IsGroupOfOtherPlugin(group)
+}
 
 // shortNames holds the kinds of policies by their short names in kubectl.
 var shortNames = map[string]string{"netpol": "NetworkPolicy", "cnp": "CiliumNetworkPolicy", "ccnp": "CiliumClusterwideNetworkPolicy"}
@@ -139,7 +144,7 @@ func refusal(d k8s.Document, o Options) error {
 		return objects.Problem(d, "kind", "is an input of kustomize, not an object; use the output of: kubectl kustomize "+filepath.Dir(d.File))
 	case near != "" && near != d.Kind:
 		return objects.Problem(d, "kind", fmt.Sprintf("%q is not known; did you mean %s? If not, %s", d.Kind, near, leave))
-	case slices.Contains(policyGroups, group) || strings.Contains(strings.ToLower(d.Kind), "polic"):
+	case isPolicyGroup(group) || strings.Contains(strings.ToLower(d.Kind), "polic"):
 		return objects.Problem(d, "kind", fmt.Sprintf("%s (%s) is not supported and may affect traffic; rewrite it as a Kubernetes NetworkPolicy or a CiliumNetworkPolicy if possible, or %s", d.Kind, d.APIVersion, leave))
 	case d.Kind == "Endpoints" && group == "": // a deny rule may refer to its Service
 		if !o.Offline {

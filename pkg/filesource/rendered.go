@@ -60,7 +60,7 @@ func (r *Rendered) load(o Options) (files []loaded) {
 func mayDecideVerdicts(d k8s.Document) bool {
 	_, read := readKinds[d.Kind]
 	return read ||
-		slices.Contains(policyGroups, d.Group()) ||
+		isPolicyGroup(d.Group()) ||
 		d.Group() == "apps" ||
 		shortNames[d.Kind] != "" ||
 		strings.Contains(strings.ToLower(d.Kind), "networkpolic") ||

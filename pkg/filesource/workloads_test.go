@@ -102,7 +102,7 @@ func TestOtherKindsAreCountedToldOnceOrRefused(t *testing.T) {
 	require.True(t, problems[0].Warning)
 
 	refused := [][2]string{{"example.com/v1", "FirewallPolicy"}, {"example.com/v1", "Namespce"}, {"crd.antrea.io/v1beta1", "NetworkPolicy"}}
-	for _, group := range policyGroups {
+	for _, group := range append([]string{"crd.projectcalico.org", "projectcalico.org", "crd.antrea.io", "networking.k8s.aws"}, policyGroups...) {
 		if !strings.HasSuffix(group, "projectcalico.org") { // see calico_test.go
 			refused = append(refused, [2]string{group + "/v1", "Anything"})
 		}

@@ -20,8 +20,9 @@ func TestABlockedEvictionHasItsReason(t *testing.T) {
 		body, _ := io.ReadAll(r.Body)
 		assert.Equal(t, "POST /api/v1/namespaces/shop/pods/web/eviction", r.Method+" "+r.URL.Path)
 		assert.Contains(t, string(body), `"uid": "42"`)
+		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(http.StatusTooManyRequests)
-		_, _ = fmt.Fprint(w, `{"reason": "TooManyRequests", "message": "the budget forbids it"}`)
+		_, _ = fmt.Fprint(w, `{"kind": "Status", "status": "Failure", "reason": "TooManyRequests", "message": "the budget forbids it"}`)
 	}))
 	defer server.Close()
 	c := &Client{config: &rest.Config{Host: server.URL}, timeout: DefaultTimeout}

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/url"
@@ -24,13 +23,10 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/weirnet/weir/internal/diagnosis"
-	"github.com/weirnet/weir/pkg/version"
 )
 
-// DefaultTimeout limits a request, and the start of a stream.
+// DefaultTimeout limits each attempt of a request, and the start of a stream.
 const DefaultTimeout = 30 * time.Second
-
-const maxPage = 256 << 20 // bytes
 
 // ErrNoConfig means that no kubeconfig names a cluster.
 var ErrNoConfig = errors.New("no kubeconfig names a cluster; give --kubeconfig FILE, or set KUBECONFIG")
@@ -54,8 +50,7 @@ type Client struct {
 	Namespace string // of the context
 
 	config  *rest.Config
-	base    *url.URL
-	http    *http.Client
+	rest    *rest.RESTClient
 	timeout time.Duration
 	accept  string // empty: JSON
 
@@ -112,56 +107,6 @@ func InPod() (*Client, error) {
 	}
 	c := &Client{Context: "in-cluster", config: config, timeout: DefaultTimeout}
 	return c, c.setUpTransport()
-}
-
-func (c *Client) setUpTransport() (err error) {
-	c.config.UserAgent = "weir/" + version.String()
-	if c.base, _, err = rest.DefaultServerUrlFor(c.config); err != nil {
-		return err
-	}
-	c.http, err = rest.HTTPClientFor(c.config)
-	return err
-}
-
-func (c *Client) url(path string, query url.Values) *url.URL {
-	u := c.base.JoinPath(path)
-	u.Path = "/" + strings.TrimPrefix(u.Path, "/")
-	u.RawQuery = query.Encode()
-	return u
-}
-
-func (c *Client) read(ctx context.Context, path string, query url.Values) ([]byte, error) {
-	return c.request(ctx, http.MethodGet, path, query, nil)
-}
-
-// request sends JSON, or nothing, and returns the answer. A refusal is an *apierrors.StatusError.
-func (c *Client) request(ctx context.Context, method, path string, query url.Values, content []byte) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.timeout)
-	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, method, c.url(path, query).String(), bytes.NewReader(content))
-	if err != nil {
-		return nil, err
-	}
-	request.Header.Set("Accept", cmp.Or(c.accept, "application/json, */*"))
-	request.Header.Set("Content-Type", "application/json")
-	if method == http.MethodPatch {
-		request.Header.Set("Content-Type", applyPatch)
-	}
-
-	response, err := c.http.Do(request)
-	if err != nil {
-		return nil, fmt.Errorf("the API server of the context %q does not answer: %w; check that this works: kubectl version", c.Context, err)
-	}
-	defer func() { _ = response.Body.Close() }()
-
-	body, err := io.ReadAll(io.LimitReader(response.Body, maxPage))
-	if response.StatusCode/100 == 2 {
-		return body, err
-	}
-
-	status := metav1.Status{Code: int32(response.StatusCode), Message: response.Status}
-	_ = json.Unmarshal(body, &status) // a proxy may answer with other text
-	return nil, &apierrors.StatusError{ErrStatus: status}
 }
 
 func (c *Client) get(ctx context.Context, path string, query url.Values, into any) error {

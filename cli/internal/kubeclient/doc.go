@@ -10,8 +10,9 @@
 //
 // # Rules
 //
-// For New, only a kubeconfig chooses the server: there is no fallback to a service account or to localhost. Each request and the
-// start of each stream have a time limit. A refusal names the missing right.
+// For New, only a kubeconfig chooses the server: there is no fallback to a service account or to localhost. client-go sends
+// the requests, so logins, proxies and Retry-After work as in kubectl. Each request and the start of each stream have a
+// time limit. A refusal names the missing right. A failed request is an error or an Unread, and never an empty result.
 //
 // # Try it
 //

@@ -5,47 +5,29 @@ import (
 	"errors"
 	"net/url"
 	"slices"
-	"strings"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
-
-	"github.com/weirnet/weir/internal/ingest/kinds"
 )
 
 // GroupObjects returns the objects of all kinds of some API groups as YAML documents, except those of the skipped kinds.
 func (c *Client) GroupObjects(ctx context.Context, names, skipped []string) (text []byte, unread []Unread) {
-	var groups metav1.APIGroupList
-	if err := c.get(ctx, "/apis", nil, &groups); err != nil {
+	served, err := c.discover(ctx)
+	if err != nil {
 		return nil, []Unread{{Resource: "/apis", Err: err}}
 	}
 
-	skipped = slices.Clone(skipped)
-	for _, g := range groups.Groups {
-		if !slices.Contains(names, g.Name) {
+	unread = served.unreadGroups(func(group string, _ error) bool { return slices.Contains(names, group) })
+	for _, k := range served.kinds {
+		if !slices.Contains(names, k.Group) || slices.Contains(skipped, k.Name) {
 			continue
 		}
-		for _, v := range g.Versions {
-			var found metav1.APIResourceList
-			if err := c.get(ctx, "/apis/"+v.GroupVersion, nil, &found); err != nil {
-				unread = append(unread, Unread{Resource: v.GroupVersion, Err: err})
-			}
 
-			for _, r := range found.APIResources {
-				if strings.Contains(r.Name, "/") || slices.Contains(skipped, r.Kind) {
-					continue
-				}
-
-				kind := kinds.Kind{Name: r.Kind, Group: g.Name, Resource: r.Name, Versions: []string{v.Version}}
-				more, err := c.readKind(ctx, kind, groups.Groups)
-				if err != nil {
-					resource := r.Name + "." + g.Name
-					unread = append(unread, Unread{Kind: r.Kind, Resource: resource, Err: right{"list", resource, ""}.explain(err)})
-				}
-				text = append(text, more...)
-				skipped = append(skipped, r.Kind)
-			}
+		more, err := c.readKind(ctx, k, served)
+		if err != nil {
+			resource := k.Resource + "." + k.Group
+			unread = append(unread, Unread{Kind: k.Name, Resource: resource, Err: right{"list", resource, ""}.explain(err)})
 		}
+		text = append(text, more...)
 	}
 	return text, unread
 }

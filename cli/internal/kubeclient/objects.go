@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
 	"github.com/weirnet/weir/internal/calico"
@@ -27,13 +26,6 @@ var workloadKinds = []kinds.Kind{
 	{Name: "Ingress", Group: kinds.NetworkingGroup, Resource: "ingresses", Versions: []string{"v1"}},
 }
 
-// foreignKinds are the policies of other network plugins. Weir reads no version of them.
-var foreignKinds = []kinds.Kind{
-	{Name: "NetworkPolicy", Group: "crd.antrea.io", Resource: "networkpolicies", Stored: true},
-	{Name: "ClusterNetworkPolicy", Group: "crd.antrea.io", Resource: "clusternetworkpolicies", Stored: true},
-	{Name: "EgressFirewall", Group: "k8s.ovn.org", Resource: "egressfirewalls", Stored: true},
-}
-
 // Unread is a kind that the cluster has, and whose objects are missing from a result.
 type Unread struct {
 	Kind     string // as --skip-kind takes it
@@ -48,21 +40,30 @@ func (u Unread) String() string { return u.Resource + ": " + u.Err.Error() }
 // Objects returns all objects that decide verdicts, as YAML documents. A kind that the cluster does not have is not
 // unread. It fails if nothing can be read.
 func (c *Client) Objects(ctx context.Context) (text []byte, unread []Unread, err error) {
-	text, unread, err = c.readKinds(ctx, slices.Concat(kinds.All, []kinds.Kind{kinds.EgressGateway}, workloadKinds, calicoKinds(), foreignKinds))
-	return text, withoutIdleCalico(text, unread), err
+	served, err := c.discover(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	known := slices.Concat(kinds.All, []kinds.Kind{kinds.EgressGateway}, workloadKinds, calicoKinds())
+	text, unread, err = c.readServed(ctx, served, slices.Concat(known, served.foreignKinds(known)))
+	return text, append(withoutIdleCalico(text, unread), served.unreadForeignGroups(known)...), err
 }
 
 func (c *Client) readKinds(ctx context.Context, all []kinds.Kind) (text []byte, unread []Unread, err error) {
-	var groups metav1.APIGroupList
-	if err := c.get(ctx, "/apis", nil, &groups); err != nil {
-		return nil, nil, right{"get", "/apis", ""}.explain(err)
+	served, err := c.discover(ctx)
+	if err != nil {
+		return nil, nil, err
 	}
+	return c.readServed(ctx, served, all)
+}
 
+func (c *Client) readServed(ctx context.Context, served catalog, all []kinds.Kind) (text []byte, unread []Unread, err error) {
 	texts := make([][]byte, len(all))
 	errs := make([]error, len(all))
 	var reads sync.WaitGroup
 	for i, k := range all {
-		reads.Go(func() { texts[i], errs[i] = c.readKind(ctx, k, groups.Groups) })
+		reads.Go(func() { texts[i], errs[i] = c.readKind(ctx, k, served) })
 	}
 	reads.Wait()
 
@@ -89,35 +90,8 @@ func (c *Client) readKinds(ctx context.Context, all []kinds.Kind) (text []byte, 
 	return text, unread, ctx.Err()
 }
 
-// servedVersion returns a version in which the server has a kind, if possible one that Weir reads; empty: none.
-// A list cannot tell, because RBAC also refuses kinds that do not exist.
-func (c *Client) servedVersion(ctx context.Context, k kinds.Kind, groups []metav1.APIGroup) (string, error) {
-	if k.Group == "" {
-		return k.Versions[0], nil
-	}
-	i := slices.IndexFunc(groups, func(g metav1.APIGroup) bool { return g.Name == k.Group })
-	if i < 0 {
-		return "", nil
-	}
-
-	served := ""
-	for _, v := range groups[i].Versions {
-		var found metav1.APIResourceList
-		if err := c.get(ctx, k.GroupPath(v.Version), nil, &found); err != nil {
-			return "", err
-		}
-		if slices.ContainsFunc(found.APIResources, func(r metav1.APIResource) bool { return r.Name == k.Resource }) {
-			served = v.Version
-		}
-		if slices.Contains(k.Versions, served) {
-			break
-		}
-	}
-	return served, nil
-}
-
-func (c *Client) readKind(ctx context.Context, k kinds.Kind, groups []metav1.APIGroup) ([]byte, error) {
-	version, err := c.servedVersion(ctx, k, groups)
+func (c *Client) readKind(ctx context.Context, k kinds.Kind, served catalog) ([]byte, error) {
+	version, err := served.version(k)
 	if version == "" {
 		return nil, err
 	}

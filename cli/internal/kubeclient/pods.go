@@ -50,8 +50,9 @@ func (in Installation) Agent(node string) (Pod, error) {
 func (c *Client) Find(ctx context.Context, namespace string) (Installation, error) {
 	first := cmp.Or(namespace, DefaultNamespace)
 	found, err := c.installations(ctx, first)
+	var unsearched error
 	if len(found) == 0 && namespace == "" && (err == nil || IsForbidden(err)) {
-		found, _ = c.installations(ctx, "") // few users may list all pods, and the flag does without that
+		found, unsearched = c.installations(ctx, "")
 	}
 
 	switch {
@@ -62,6 +63,11 @@ func (c *Client) Find(ctx context.Context, namespace string) (Installation, erro
 			found[0].Namespace, found[1].Namespace)
 	case err != nil:
 		return Installation{}, fmt.Errorf("find the agents: %w", err)
+	case IsForbidden(unsearched): // few users may list all pods, and the flag does without that
+		return Installation{}, fmt.Errorf("no agent of Weir runs in the namespace %s of the context %q, "+
+			"and you may not search the others; give --agent-namespace", first, c.Context)
+	case unsearched != nil:
+		return Installation{}, fmt.Errorf("find the agents outside the namespace %s: %w", first, unsearched)
 	}
 	return Installation{Namespace: first}, fmt.Errorf("%w in the namespace %s of the context %q; "+
 		"give --agent-namespace, or use weir policy explain --live, which needs no agent", errNotInstalled, first, c.Context)

@@ -76,7 +76,7 @@ func (c *Client) Serves(ctx context.Context, apiVersion, resource string) (bool,
 // Server returns the URL of the API server, and the certificates by which the kubeconfig checks it. These are nil
 // unless they and the URL are all that another client needs.
 func (c *Client) Server() (address string, authority []byte) {
-	address = strings.TrimSuffix(c.base.String(), "/")
+	address = strings.TrimSuffix(c.url("/", nil).String(), "/")
 	switch tls := c.config.TLSClientConfig; {
 	case tls.Insecure || tls.ServerName != "" || (c.config.Proxy != nil && c.config.Dial == nil):
 	case len(tls.CAData) > 0:

@@ -130,7 +130,7 @@ func (o Objects) AsCluster(exclude, skipKinds []string) (*workspace.Cluster, err
 			gap.Text = gap.Parts.String()
 		}
 		objects.Gaps = append(objects.Gaps, gap)
-		if !u.Policy && u.Kind != egress.Kind {
+		if !u.Policy && !u.Foreign && u.Kind != egress.Kind {
 			objects.Partial = true
 		}
 	}

@@ -72,7 +72,7 @@ func readWhole(options workspace.Options) (simulate.Sketch, error) {
 // warnings says if the calls that the engine blocks cannot be told from those that pass.
 func (e secondEngine) warnings() []string {
 	if e.unread == nil {
-		return nil
+		return e.Doubts
 	}
 	return []string{"calls that another plugin blocks may count as passed: " + e.unread.Error()}
 }
@@ -118,6 +118,8 @@ func (a Agents) CorrectedHistory(ctx context.Context, q Query) (*history.Record,
 		return nil, err
 	}
 
-	record, _, err = a.readEngine(ctx).correct(record)
+	engine := a.readEngine(ctx)
+	record.Notes = append(record.Notes, engine.warnings()...)
+	record, _, err = engine.correct(record)
 	return record, err
 }

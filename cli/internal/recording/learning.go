@@ -21,6 +21,7 @@ import (
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/wait"
 )
 
@@ -48,7 +49,14 @@ func (a Agents) PrepareLearning(ctx context.Context, request denials.Request, fi
 
 	l := &Learning{agents: a, files: files, request: request}
 	l.request.Complete = true
-	l.request.Engine, _ = a.Cluster.Engine(ctx) // the warnings about an unknown one state their condition
+
+	var engine secondEngine
+	engine.Engine, engine.unread = a.Cluster.Engine(ctx)
+	l.request.Engine = engine.Engine
+	for _, text := range engine.warnings() {
+		files.Warn(source.Problem{Warning: true, Text: text})
+	}
+
 	if l.kube, err = kubeclient.New(a.Cluster.Options); err != nil {
 		return nil, err
 	}

@@ -44,10 +44,10 @@ func (a arguments) isOff(flag string) bool {
 	return err == nil && !on
 }
 
-// envIsTrue sees only the values that are written in the pod.
-func envIsTrue(pod corev1.PodSpec, name string) bool {
+// envIs sees only the values that are written in the pod.
+func envIs(pod corev1.PodSpec, name, value string) bool {
 	return slices.ContainsFunc(pod.Containers, func(c corev1.Container) bool {
-		return slices.ContainsFunc(c.Env, func(e corev1.EnvVar) bool { return e.Name == name && strings.EqualFold(e.Value, "true") })
+		return slices.ContainsFunc(c.Env, func(e corev1.EnvVar) bool { return e.Name == name && strings.EqualFold(e.Value, value) })
 	})
 }
 

@@ -2,7 +2,6 @@ package survey
 
 import (
 	"context"
-	"encoding/json"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
@@ -21,15 +20,21 @@ func (c *cluster) checkCalicoPolicies(ctx context.Context) {
 	}
 }
 
+// countCalicoPolicies asks the newer group only if the older one has none. Where the older one exists, the newer one
+// only mirrors it, so its failure hides nothing.
 func (c *cluster) countCalicoPolicies(ctx context.Context) (count int, unread bool) {
-	for _, group := range []string{calicoPath, calicoV3Path} {
-		if count > 0 {
-			break
-		}
-		for _, resource := range []string{"/networkpolicies", "/globalnetworkpolicies"} {
-			err := c.api.List(ctx, group+resource, func(json.RawMessage) { count++ })
-			unread = unread || (err != nil && !apierrors.IsNotFound(err) && group == calicoPath)
-		}
+	countIn := func(group string) (int, error) {
+		return c.count(ctx, group+"/networkpolicies", group+"/globalnetworkpolicies")
 	}
-	return count, unread
+
+	count, older := countIn(calicoPath)
+	if count > 0 {
+		return count, false
+	}
+
+	count, newer := countIn(calicoV3Path)
+	if apierrors.IsNotFound(older) {
+		return count, isFailure(newer)
+	}
+	return count, older != nil
 }

@@ -35,14 +35,25 @@ func FindEngine(ctx context.Context, api Reader) (otherengine.Engine, error) {
 
 	c.findNeighbours()
 	engines := slices.DeleteFunc(c.Engines, func(name string) bool { return name == cilium }) // it reads the same kinds as Weir
-	if c.weirIsThePlugin(ctx) || (len(engines) == 0 && len(c.Plugins) > 0) {
+	isThePlugin, unread := c.weirIsThePlugin(ctx)
+	if isThePlugin || (len(engines) == 0 && len(c.Plugins) > 0) {
 		return otherengine.Engine{IsAbsent: true}, nil
 	}
 
 	found := otherengine.Engine{Name: strings.Join(engines, " and ")}
+	if unread != nil && found.Name != "" {
+		found.Doubts = append(found.Doubts, fmt.Sprintf("not read: whether Weir is chained (%v); verdicts assume so, and include those of %s", unread, found.Name))
+	}
+	if c.awsIsStrict() {
+		found.Doubts = append(found.Doubts, strictMode)
+	}
+
 	if c.runs(calico) {
 		count, unread := c.countCalicoPolicies(ctx)
 		found.HasCalicoPolicies = count > 0 || unread
+	}
+	if slices.Contains(engines, aws) {
+		found.HasEKSPolicies = c.mayHave(ctx, eksPath+"/clusternetworkpolicies", eksPath+"/applicationnetworkpolicies")
 	}
 	return found, nil
 }
@@ -52,18 +63,18 @@ func isWeir(d appsv1.DaemonSet) bool {
 }
 
 // weirIsThePlugin reports whether Weir is known to be installed without chaining. Its packets then bypass other engines.
-func (c *cluster) weirIsThePlugin(ctx context.Context) bool {
+func (c *cluster) weirIsThePlugin(ctx context.Context) (bool, error) {
 	i := slices.IndexFunc(c.daemonSets, isWeir)
 	if i < 0 {
-		return false
+		return false, nil
 	}
 
 	var config corev1.ConfigMap
 	if err := c.api.Get(ctx, "/api/v1/namespaces/"+c.daemonSets[i].Namespace+"/configmaps/weir", &config); err != nil {
-		return false
+		return false, err
 	}
 
 	var settings struct{ Chained any } // the chart's agent.settings may have it as a text
 	err := yaml.Unmarshal([]byte(config.Data["weir.yaml"]), &settings)
-	return err == nil && fmt.Sprint(settings.Chained) != "true"
+	return err == nil && fmt.Sprint(settings.Chained) != "true", err
 }

@@ -9,6 +9,10 @@ import (
 	"github.com/weirnet/weir/internal/otherengine"
 )
 
+func awsNode(mode string) string {
+	return daemonSet("aws-node", "args: [--enable-network-policy=true], env: [{name: NETWORK_POLICY_ENFORCING_MODE, value: '"+mode+"'}]", "")
+}
+
 func TestTheSecondEngineIsFoundAsTheCheckFindsIt(t *testing.T) {
 	const weir = "{spec: {template: {metadata: {labels: {app.kubernetes.io/name: weir}}}}, status: {desiredNumberScheduled: 1}},"
 	router := daemonSet("kube-router", "", "")
@@ -27,7 +31,13 @@ func TestTheSecondEngineIsFoundAsTheCheckFindsIt(t *testing.T) {
 		{"Calico", objects{"daemonsets": calicoNode}, otherengine.Engine{Name: "Calico"}},
 		{"Calico with its own kinds", objects{"daemonsets": calicoNode, "globalnetworkpolicies": "{}"}, otherengine.Engine{Name: "Calico", HasCalicoPolicies: true}},
 		{"a chained Weir", objects{"daemonsets": router + weir, "weir": "data: {weir.yaml: 'chained: true'}"}, otherengine.Engine{Name: "kube-router"}},
-		{"Weir's settings are hidden", objects{"daemonsets": router + weir, "weir": forbidden}, otherengine.Engine{Name: "kube-router"}},
+		{"Weir's settings are hidden", objects{"daemonsets": router + weir, "weir": forbidden}, otherengine.Engine{
+			Name:   "kube-router",
+			Doubts: []string{"not read: whether Weir is chained (forbidden); verdicts assume so, and include those of kube-router"},
+		}},
+		{"EKS", objects{"daemonsets": awsNode("standard")}, otherengine.Engine{Name: aws}},
+		{"EKS in strict mode", objects{"daemonsets": awsNode("strict")}, otherengine.Engine{Name: aws, Doubts: []string{strictMode}}},
+		{"EKS with its own kinds", objects{"daemonsets": awsNode(""), "applicationnetworkpolicies": "{}"}, otherengine.Engine{Name: aws, HasEKSPolicies: true}},
 		{"Weir is the plugin", objects{"daemonsets": router + weir, "weir": "data: {weir.yaml: 'routing: vxlan'}"}, otherengine.Engine{IsAbsent: true}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

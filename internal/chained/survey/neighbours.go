@@ -103,7 +103,15 @@ func (c *cluster) runs(plugin string) bool { return slices.Contains(c.Plugins, p
 
 // runsWith reports whether a product has a variable set to true.
 func (c *cluster) runsWith(name, variable string) bool {
-	return slices.ContainsFunc(c.neighbours, func(n neighbour) bool { return n.name == name && envIsTrue(n.pod, variable) })
+	return slices.ContainsFunc(c.neighbours, func(n neighbour) bool { return n.name == name && envIs(n.pod, variable, "true") })
+}
+
+const strictMode = "in its strict mode, the AWS VPC CNI also blocks all pods that no NetworkPolicy selects, which Weir's verdicts leave out"
+
+func (c *cluster) awsIsStrict() bool {
+	return slices.ContainsFunc(c.neighbours, func(n neighbour) bool {
+		return n.name == aws && awsEnforces(n.pod) && envIs(n.pod, "NETWORK_POLICY_ENFORCING_MODE", "strict")
+	})
 }
 
 func (c *cluster) checkNeighbours(ctx context.Context) {
@@ -131,6 +139,9 @@ func (c *cluster) checkNeighbours(ctx context.Context) {
 		c.warn("other-engine",
 			"each NetworkPolicy that you apply is enforced at once, also while Weir audits, by "+strings.Join(c.Engines, " and "),
 			"check a policy before you apply it: weir policy diff --live DIR")
+	}
+	if c.awsIsStrict() {
+		c.warn("strict-mode", strictMode, "keep a NetworkPolicy for each pod, or set NETWORK_POLICY_ENFORCING_MODE=standard")
 	}
 	c.checkCalicoPolicies(ctx)
 	if names := c.nodesWithKernel(lacksTCX); names != "" && slices.Contains(c.Engines, aws) {

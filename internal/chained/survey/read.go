@@ -18,6 +18,7 @@ const (
 	calicoPath = "/apis/crd.projectcalico.org/v1"
 	// calicoV3Path may mirror calicoPath. Since Calico 3.32 it may also be the only one.
 	calicoV3Path = "/apis/projectcalico.org/v3"
+	eksPath      = "/apis/networking.k8s.aws/v1alpha1"
 )
 
 // Reader reads from an API server, with a time limit for each request.
@@ -94,8 +95,27 @@ func listOfCalico[T any](ctx context.Context, c *cluster, resource, what string)
 	return list[T](ctx, c, calicoV3Path+resource, what)
 }
 
+// count returns the number of items in some collections. A failure comes before the error about a missing kind.
+func (c *cluster) count(ctx context.Context, paths ...string) (count int, err error) {
+	for _, path := range paths {
+		if next := c.api.List(ctx, path, func(json.RawMessage) { count++ }); next != nil && !isFailure(err) {
+			err = next
+		}
+	}
+	return count, err
+}
+
+// mayHave reports whether some collections have an item, or cannot be read.
+func (c *cluster) mayHave(ctx context.Context, paths ...string) bool {
+	count, err := c.count(ctx, paths...)
+	return count > 0 || isFailure(err)
+}
+
+// isFailure reports whether an error leaves it open what the cluster has.
+func isFailure(err error) bool { return err != nil && !apierrors.IsNotFound(err) }
+
 func (c *cluster) noteUnread(what string, err error) {
-	if err != nil && !apierrors.IsNotFound(err) {
+	if isFailure(err) {
 		c.Unread = append(c.Unread, fmt.Sprintf("%s: %v", what, err))
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/weirnet/weir/internal/offline/manifests"
+	"github.com/weirnet/weir/pkg/policy/k8s"
 )
 
 // objectChange is the difference between two versions of an object, apart from what was judged.
@@ -41,8 +42,8 @@ func newObjectChange(old, now unjudged) objectChange {
 	return h
 }
 
-// policyGroup matches the API groups of network plugins.
-var policyGroup = regexp.MustCompile(`(^|\.)(projectcalico\.org|antrea\.io|cilium\.io)$|^(policy\.)?networking\.k8s\.io$`)
+// policyGroup matches the API groups of the policies that Weir enforces.
+var policyGroup = regexp.MustCompile(`(^|\.)cilium\.io$|^(policy\.)?networking\.k8s\.io$`)
 
 func isHarmless(leaf [2]string) bool {
 	path := leaf[0]
@@ -151,7 +152,7 @@ func hasRules(o *manifests.Object) bool {
 			return true
 		}
 	}
-	return policyGroup.MatchString(o.Group())
+	return policyGroup.MatchString(o.Group()) || k8s.IsGroupOfOtherPlugin(o.Group())
 }
 
 func holdsPolicy(o *manifests.Object) bool {

@@ -50,11 +50,20 @@ func Kinds() []string {
 	return []string{KindNetworkPolicy, api.KindNamespaced, api.KindClusterwide, KindClusterNetworkPolicy, KindAdminNetworkPolicy, KindBaselineAdminNetworkPolicy, egress.Kind}
 }
 
-// IsPolicy reports whether the document is of a policy kind that an agent enforces. Calico and
-// Antrea have kinds with the same names; see IsCalico.
+// IsPolicy reports whether the document is of a policy kind that an agent enforces. Other
+// plugins have kinds with the same names; see IsCalico.
 func (d Document) IsPolicy() bool {
 	_, ok := dialects[d.Kind]
-	return ok && !strings.HasSuffix(d.Group(), "projectcalico.org") && !strings.HasSuffix(d.Group(), "antrea.io")
+	return ok && !IsGroupOfOtherPlugin(d.Group())
+}
+
+// otherPlugins are the domains of the API groups of Calico, Antrea and EKS.
+var otherPlugins = []string{"projectcalico.org", "antrea.io", "networking.k8s.aws"}
+
+// IsGroupOfOtherPlugin reports whether an API group holds the policies of another network plugin.
+// A policy of any other group counts as misspelt, so that its pods do not stay open.
+func IsGroupOfOtherPlugin(group string) bool {
+	return slices.ContainsFunc(otherPlugins, func(domain string) bool { return group == domain || strings.HasSuffix(group, "."+domain) })
 }
 
 // WithoutStrayNamespace removes the namespace from a policy or CIDR group whose kind has
