@@ -506,6 +506,7 @@ paths:
         - {name: ech, in: query, description: "That ClientHello is encrypted.", schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
         - {name: flow, in: query, description: "An Event in JSON. Its ends are judged with the identities that they had, in place of from and to.", schema: {type: string, x-go-type-skip-optional-pointer: false}}
         - {name: engine, in: query, description: "The name of another plugin that enforces the NetworkPolicies too. A connection then needs its verdict as well.", schema: {type: string, x-go-type-skip-optional-pointer: false}}
+        - {name: engineKind, in: query, description: "A further kind that this plugin enforces, such as ClusterNetworkPolicy.", schema: {type: array, items: {type: string}}}
         - {name: each, in: query, description: "Make a part of each connection, for a caller that asks the nodes of the other ends. The text of the whole is then only its first line, and each explanation has an outline.", schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
       responses:
         "200":

@@ -323,7 +323,7 @@ func drawRepair(rt *rapid.T, t *testing.T, hasSuggestions bool) repair {
 func TestADifferenceBesideAnEngineIsThatOfBothVerdicts(t *testing.T) {
 	pods := slices.DeleteFunc(slices.Concat(recordedEnds, unrecordedEnds), func(e gen.EventPeer) bool { return e.Pod == "" })
 	clusterWith := func(t require.TestingT, policies shopPolicies) *simulate.Cluster {
-		w := simulate.World{Policies: policies, Engine: "kube-router"}
+		w := simulate.World{Policies: policies, Engine: otherengine.Engine{Name: "kube-router"}}
 		for _, p := range pods {
 			parsed, _ := labels.ParseArray(p.Labels...)
 			w.Pods = append(w.Pods, simulate.Pod{Name: p.Pod, Labels: parsed, Addrs: []netip.Addr{netip.MustParseAddr(p.IP)}})

@@ -55,7 +55,7 @@ func (in *input) withCluster(options workspace.Options) (workspace.Options, erro
 	}
 
 	engine, err := in.live.cluster().Engine(in.command.Context())
-	options.Engine = engine.Name
+	options.Engine = engine
 	addWarnings(options.Cluster, engineWarnings(engine, err)...)
 	return options, nil
 }

@@ -89,7 +89,7 @@ func (a *app) policyTable() *cobra.Command {
 					markUncertain(&tables[i])
 				}
 				tables[i].Notes = append(slices.Clip(tables[i].Notes), gapNotes(f.Gaps, a.format != "table")...)
-				if engine := f.Sketch.Engine; engine != "" {
+				if engine := f.Sketch.Engine.Name; engine != "" {
 					tables[i].Notes = append(tables[i].Notes, "a connection also needs the verdict of "+engine+", which ignores Cilium's kinds")
 				}
 			}

@@ -109,7 +109,7 @@ func noteEngineBesideSwitch(engine otherengine.Engine, nodes []remote.NodeStatus
 
 	note := "; your CNI plugin may still enforce NetworkPolicies"
 	if engine.Name != "" {
-		note = "; " + engine.Name + " still enforces NetworkPolicies"
+		note = "; " + engine.Name + " still enforces " + engine.KindsText()
 	}
 	for _, n := range nodes {
 		if n.Status == nil {

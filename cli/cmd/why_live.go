@@ -15,6 +15,7 @@ import (
 func (a *app) whyInCluster(ctx context.Context, q whyQuestion, o *whyOptions) (gen.Explanation, error) {
 	engine, unread := o.live.cluster().Engine(ctx)
 	o.request.Engine = engine.Name
+	o.request.EngineKinds = engine.Kinds
 
 	e, err := o.live.why(ctx, q, o)
 	if err != nil {

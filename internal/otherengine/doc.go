@@ -2,7 +2,8 @@
 // RKE2 and Calico do.
 //
 // Such an engine ignores Cilium's kinds and knows no audit mode. So a call needs two verdicts: Weir's, and that of the
-// NetworkPolicies alone. The second is computed by the same resolver, from fewer policies.
+// kinds that the engine reads: NetworkPolicies, and in some versions the Admin and Baseline tiers. The second verdict is
+// computed by the same resolver, from fewer policies.
 //
 // # Neighbours
 //

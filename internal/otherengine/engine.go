@@ -15,6 +15,8 @@ const Supplements = "weir.dev/supplements"
 type Engine struct {
 	Name     string // empty: none was found
 	IsAbsent bool   // the cluster's plugin is known, and enforces nothing
+	// Kinds are those of the Admin and Baseline tiers that it enforces besides NetworkPolicies.
+	Kinds []string
 	// HasCalicoPolicies says that the cluster has, or may have, Calico's own kinds.
 	HasCalicoPolicies bool
 	// HasEKSPolicies says the same of the kinds of EKS.
@@ -27,18 +29,27 @@ type Engine struct {
 func IsNetworkPolicy(r types.Resource) bool { return r.Kind == "NetworkPolicy" }
 
 // Reads reports whether the engine may know the kind of an object. Calico has two kinds of its own.
-func Reads(r types.Resource) bool {
-	return IsNetworkPolicy(r) || r.Kind == "CalicoNetworkPolicy" || r.Kind == "GlobalNetworkPolicy"
+func (e Engine) Reads(r types.Resource) bool {
+	return IsNetworkPolicy(r) || slices.Contains(e.Kinds, r.Kind) || r.Kind == "CalicoNetworkPolicy" || r.Kind == "GlobalNetworkPolicy"
 }
 
 // Policies returns those that the engine reads.
-func Policies(all []*types.Policy) (read []*types.Policy) {
+func (e Engine) Policies(all []*types.Policy) (read []*types.Policy) {
 	for _, p := range all {
-		if Reads(p.Resource) {
+		if e.Reads(p.Resource) {
 			read = append(read, p)
 		}
 	}
 	return read
+}
+
+// KindsText names the standard kinds that the engine enforces, in the plural.
+func (e Engine) KindsText() string {
+	names := []string{"NetworkPolicies"}
+	for _, kind := range e.Kinds {
+		names = append(names, strings.TrimSuffix(kind, "y")+"ies")
+	}
+	return strings.Join(names, " and ")
 }
 
 // InTheWay returns the warning about a call whose rule no NetworkPolicy can hold, although some isolate its pods.

@@ -12,6 +12,7 @@ import (
 
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/endpoint/id"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -197,7 +198,7 @@ func question(p gen.GetWhyParams) (q why.Question, err error) {
 		}
 	}
 	q.Proto = proto
-	q.Engine = value(p.Engine)
+	q.Engine = otherengine.Engine{Name: value(p.Engine), Kinds: p.EngineKind}
 	port := value(p.Port)
 	if proto.IsICMP() {
 		q.PortName = port // ICMP types have names, and 0 is a valid type

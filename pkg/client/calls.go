@@ -252,6 +252,8 @@ type Request struct {
 	ECH        bool   // the ClientHello is encrypted
 	Flow       string // an event in JSON, whose ends count in place of those of the question
 	Engine     string // another plugin that enforces the NetworkPolicies too
+
+	EngineKinds []string // the further kinds that it enforces
 }
 
 // WhyRequest is like Why, for a request on the connection.
@@ -268,6 +270,7 @@ func (c *Client) why(ctx context.Context, from, to, port, proto string, r Reques
 	p := &gen.GetWhyParams{Each: each, Flow: optional(r.Flow), From: from, To: to, Port: optional(port), Proto: optional(proto),
 		HTTP: optional(r.HTTP), Host: optional(r.Host), Header: r.Headers, DNS: optional(r.DNS), ServerName: optional(r.ServerName)}
 	p.Engine = optional(r.Engine)
+	p.EngineKind = r.EngineKinds
 	if r.ECH {
 		p.Ech = &r.ECH
 	}

@@ -16,6 +16,8 @@ type Match struct {
 	Key     types.Key
 	Skipped bool // a stronger rule of the tier passed to the next tier
 
+	EngineDeniesToo bool // of a deny rule that decides: another engine blocks the connection, also in audit mode
+
 	lastStage types.Stage // of a rule
 }
 

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/internal/service/standin"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
@@ -29,8 +30,8 @@ type Subject struct {
 	Peers      PeerRanges // of a node
 	// StandIns are the addresses that stand for Services on the node of a pod; nil: none.
 	StandIns *standin.Set `json:"-"`
-	// Engine names another plugin that enforces the NetworkPolicies of a pod too; empty: none.
-	Engine string `json:",omitempty"`
+	// Engine is another plugin that enforces some policies of a pod too, if it has a name.
+	Engine otherengine.Engine `json:"-"`
 }
 
 // ResolvedRule is a rule of the subject with its place among the others.

@@ -1,6 +1,7 @@
 package why
 
 import (
+	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/target"
@@ -8,19 +9,19 @@ import (
 
 // besideEngine gives the pods of a connection the policies of the question's second engine too.
 func (x Explainer) besideEngine(from, to target.End, q explain.Question) (target.End, target.End) {
-	if x.engine == "" {
+	if x.engine.Name == "" {
 		return from, to
 	}
 
 	_, policies := x.Policies.Policies()
-	beside := func(e target.End, engine string) target.End {
+	beside := func(e target.End, engine otherengine.Engine) target.End {
 		if e.Policy != nil && hasOwnNetwork(e) {
 			e.Policy = e.Policy.Beside(engine, policies)
 		}
 		return e
 	}
 
-	from, to = beside(from, ""), beside(to, "")
+	from, to = beside(from, otherengine.Engine{}), beside(to, otherengine.Engine{})
 	if x.bypassesEngine(from, to, q) {
 		return from, to
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/weirnet/weir/internal/egress/plan"
 	"github.com/weirnet/weir/internal/identity/peerkind"
 	"github.com/weirnet/weir/internal/mesh/podname"
+	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/internal/pathstate"
 	"github.com/weirnet/weir/internal/why/whytext"
 	"github.com/weirnet/weir/pkg/datapath/device"
@@ -40,9 +41,9 @@ type Question struct {
 	Port     uint16 // destination port, host order; 0 if PortName is set or the protocol has no ports
 	PortName string // name of a port of the destination pod; for ICMP the number or name of a type, empty: the echo request
 	Proto    types.Proto
-	Request  *explain.Request // nil: the question is about the connection
-	Flow     *gen.Event       // if set, its ends count in place of From and To
-	Engine   string           // another plugin that enforces the NetworkPolicies too; empty: none is known
+	Request  *explain.Request   // nil: the question is about the connection
+	Flow     *gen.Event         // if set, its ends count in place of From and To
+	Engine   otherengine.Engine // another plugin that enforces some policies too; without a name, none is known
 
 	// VerdictOnly spares a question about a Flow the call to the proxy, which only adds DNS names to the explanation.
 	VerdictOnly bool
@@ -85,7 +86,7 @@ type Explainer struct {
 	ownAddresses func() ([]device.Address, error) // likewise
 	imported     func() []importedPod             // likewise
 	source       target.End                       // of the question, if it is one end
-	engine       string                           // of the question
+	engine       otherengine.Engine               // of the question
 }
 
 // Explain judges a question. The result has a single answer unless it is about many ends.

@@ -1931,6 +1931,9 @@ type GetWhyParams struct {
 	// Engine The name of another plugin that enforces the NetworkPolicies too. A connection then needs its verdict as well.
 	Engine *string `form:"engine,omitempty" json:"engine,omitempty"`
 
+	// EngineKind A further kind that this plugin enforces, such as ClusterNetworkPolicy.
+	EngineKind []string `form:"engineKind,omitempty" json:"engineKind,omitempty,omitzero"`
+
 	// Each Make a part of each connection, for a caller that asks the nodes of the other ends. The text of the whole is then only its first line, and each explanation has an outline.
 	Each *bool `form:"each,omitempty" json:"each,omitempty"`
 }
@@ -5166,6 +5169,18 @@ func NewGetWhyRequest(server string, params *GetWhyParams) (*http.Request, error
 		if params.Engine != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "engine", *params.Engine, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.EngineKind != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "engineKind", params.EngineKind, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "array", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -11495,6 +11510,19 @@ func (siw *ServerInterfaceWrapper) GetWhy(w http.ResponseWriter, r *http.Request
 			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "engine"})
 		} else {
 			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "engine", Err: err})
+		}
+		return
+	}
+
+	// ------------- Optional query parameter "engineKind" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "engineKind", r.URL.Query(), &params.EngineKind, runtime.BindQueryParameterOptions{Type: "array", Format: ""})
+	if err != nil {
+		var requiredError *runtime.RequiredParameterError
+		if errors.As(err, &requiredError) {
+			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "engineKind"})
+		} else {
+			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "engineKind", Err: err})
 		}
 		return
 	}

@@ -156,7 +156,7 @@ func runOnAllNodes(check *staged.Check, engine secondEngine) (staged.Result, err
 		return staged.Result{}, err
 	}
 	check.Record = corrected
-	check.Engine = engine.Name
+	check.Engine = engine.Engine
 
 	result, err := check.Run()
 	result.Denied = slices.DeleteFunc(result.Denied, check.Cluster.HasGoneEnd)

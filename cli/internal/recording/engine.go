@@ -43,10 +43,11 @@ func (a Agents) readEngine(ctx context.Context) (e secondEngine) {
 			e.unread = fmt.Errorf("cannot list %s", u)
 			return e
 		}
+		e.Doubts = append(e.Doubts, fmt.Sprintf("the calls that %s blocks were judged without %s", e.Name, u))
 	}
 
 	e.objects = objects.Text
-	options := workspace.Options{Engine: e.Name}
+	options := workspace.Options{Engine: e.Engine}
 	options.Cluster, e.unread = objects.AsCluster(nil, nil)
 	if e.unread == nil {
 		e.cluster, e.unread = readWhole(options)

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/weirnet/weir/internal/offline/manifests"
+	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
@@ -48,7 +49,7 @@ type Options struct {
 	Enforcement types.Mode
 	Node        string
 	PodCIDRs    []netip.Prefix
-	Engine      string // of the Cluster: another plugin that enforces NetworkPolicies too
+	Engine      otherengine.Engine // of the Cluster: another plugin that enforces NetworkPolicies too
 
 	// The other clusters of a mesh. Peers replace those of the settings; nil: the command reads none at all.
 	Peers   map[string]string // paths by name

@@ -8,6 +8,7 @@ import (
 	"github.com/weirnet/weir/cli/folder"
 	"github.com/weirnet/weir/internal/offline/gate"
 	"github.com/weirnet/weir/internal/offline/repo"
+	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/offline/simulate"
@@ -99,7 +100,7 @@ func (s *Side) Settings() gate.Settings { return s.reader.settings }
 func (s *Side) IngressPods() string { return s.reader.ingressPods() }
 
 // Engine returns Options.Engine.
-func (s *Side) Engine() string { return s.reader.options.Engine }
+func (s *Side) Engine() otherengine.Engine { return s.reader.options.Engine }
 
 // Warn passes warnings to Options.Warn, unless the side is quiet.
 func (s *Side) Warn(warnings ...source.Problem) { s.reader.warn(warnings...) }

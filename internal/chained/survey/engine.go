@@ -44,6 +44,7 @@ func FindEngine(ctx context.Context, api Reader) (otherengine.Engine, error) {
 	if unread != nil && found.Name != "" {
 		found.Doubts = append(found.Doubts, fmt.Sprintf("not read: whether Weir is chained (%v); verdicts assume so, and include those of %s", unread, found.Name))
 	}
+	c.addTierKinds(ctx, &found)
 	if c.awsIsStrict() {
 		found.Doubts = append(found.Doubts, strictMode)
 	}

@@ -51,6 +51,34 @@ func TestTheSecondEngineIsFoundAsTheCheckFindsIt(t *testing.T) {
 	}
 }
 
+func TestTheImageTellsWhichTiersAnEngineEnforces(t *testing.T) {
+	calicoNode := func(image string) string { return daemonSet("calico-node", "image: '"+image+"'", "") }
+	reference := func(tag string) string { return daemonSet("kube-network-policies", "image: 'knp:"+tag+"'", "") }
+
+	for _, c := range []struct {
+		name, daemonSets string
+		kinds            []string
+		isDoubtful       bool
+	}{
+		{name: "Calico 3.28", daemonSets: calicoNode("calico/node:v3.28.5")},
+		{name: "Calico 3.29", daemonSets: calicoNode("mirror:5000/calico/node:v3.29.0"), kinds: []string{adminKind}},
+		{name: "Calico 3.31", daemonSets: calicoNode("calico/node:v3.31.2@sha256:12"), kinds: []string{adminKind, baselineKind}},
+		{name: "Calico of RKE2", daemonSets: calicoNode("rancher/hardened-calico:v3.32.1-build20260601"), kinds: []string{clusterKind}},
+		{name: "Calico without a tag", daemonSets: calicoNode("calico/node@sha256:12"), isDoubtful: true},
+		{name: "the standard kube-network-policies", daemonSets: reference("v1.0.0")},
+		{name: "its image for the older kinds", daemonSets: reference("v1.0.0-npa-v1alpha1"), kinds: []string{adminKind, baselineKind}},
+		{name: "its image for the newer kind", daemonSets: reference("v1.0.0-npa-v1alpha2"), kinds: []string{clusterKind}},
+		{name: "two engines that differ", daemonSets: calicoNode("calico/node:v3.32.1") + reference("v1.0.0"), isDoubtful: true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			found, err := FindEngine(t.Context(), objects{"daemonsets": c.daemonSets, "clusternetworkpolicies": "{}"})
+			require.NoError(t, err)
+			require.Equal(t, c.kinds, found.Kinds)
+			require.Equal(t, c.isDoubtful, len(found.Doubts) > 0)
+		})
+	}
+}
+
 func TestAnEngineIsNotAbsentBecauseItCannotBeSeen(t *testing.T) {
 	found, err := FindEngine(t.Context(), objects{"daemonsets": forbidden})
 	require.ErrorContains(t, err, "cannot list DaemonSets")

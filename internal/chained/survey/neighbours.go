@@ -23,8 +23,9 @@ type product struct {
 	name       string
 	marks      []string // names of its DaemonSet or of a container
 	onlyEngine bool
-	enforces   func(corev1.PodSpec) bool // nil: never
-	refusal    string                    // why the agent would not start beside it
+	enforces   func(corev1.PodSpec) bool                           // nil: never
+	tierKinds  func(corev1.PodSpec) (kinds []string, isKnown bool) // nil: it enforces none
+	refusal    string                                              // why the agent would not start beside it
 }
 
 // neighbour is a product that the cluster runs.
@@ -39,11 +40,11 @@ var products = []product{
 	{name: aws, marks: []string{"aws-node"}, enforces: awsEnforces},
 	{name: azure, marks: []string{"azure-cns"}},
 	{name: "Azure NPM", marks: []string{"azure-npm"}, onlyEngine: true, enforces: always},
-	{name: calico, marks: []string{"calico-node"}, enforces: always},
+	{name: calico, marks: []string{"calico-node"}, enforces: always, tierKinds: tierKindsOfCalico},
 	{name: flannel, marks: []string{"kube-flannel"}},
 	{name: "GKE netd", marks: []string{"netd"}},
 	{name: "kindnet", marks: []string{"kindnet", "kindnet-cni"}, enforces: kindnetEnforces},
-	{name: "kube-network-policies", marks: []string{"kube-network-policies"}, onlyEngine: true, enforces: always},
+	{name: "kube-network-policies", marks: []string{"kube-network-policies"}, onlyEngine: true, enforces: always, tierKinds: tierKindsOfReference},
 	{name: "kube-router", marks: []string{"kube-router"}, enforces: kubeRouterEnforces},
 	{name: "Antrea", marks: []string{"antrea-agent"}, enforces: always, refusal: openVSwitch},
 	{name: cilium, marks: []string{"cilium", "cilium-agent", "anetd"}, enforces: always, refusal: "it redirects packets by BPF"},
@@ -89,7 +90,7 @@ func (c *cluster) findNeighbours() {
 		if !n.onlyEngine && !slices.Contains(c.Plugins, n.name) {
 			c.Plugins = append(c.Plugins, n.name)
 		}
-		if n.enforces != nil && n.enforces(n.pod) && !slices.Contains(c.Engines, n.name) {
+		if n.isEngine() && !slices.Contains(c.Engines, n.name) {
 			c.Engines = append(c.Engines, n.name)
 		}
 	}
@@ -136,8 +137,9 @@ func (c *cluster) checkNeighbours(ctx context.Context) {
 		c.Unseen = append(c.Unseen, "the network plugin, and whether it enforces policies; each agent checks the plugin at its start")
 	}
 	if len(c.Engines) > 0 {
+		kinds := strings.Join(append([]string{"NetworkPolicy"}, c.knownTierKinds()...), " or ")
 		c.warn("other-engine",
-			"each NetworkPolicy that you apply is enforced at once, also while Weir audits, by "+strings.Join(c.Engines, " and "),
+			"each "+kinds+" that you apply is enforced at once, also while Weir audits, by "+strings.Join(c.Engines, " and "),
 			"check a policy before you apply it: weir policy diff --live DIR")
 	}
 	if c.awsIsStrict() {

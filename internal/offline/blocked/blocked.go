@@ -19,15 +19,15 @@ import (
 
 const callsInWarning = 10
 
-// Judge gives the verdicts of an engine that reads only its own kinds. It visits nothing if the sketch has none of those.
+// Judge gives the verdicts of the engine of a sketch, which reads only some kinds. It visits nothing if the sketch has none of those.
 func Judge(all []*traffic.Connection, s simulate.Sketch, visit func(*traffic.Connection, replay.Verdict)) error {
-	s.Policies = otherengine.Policies(s.Policies)
+	s.Policies = s.Engine.Policies(s.Policies)
 	if len(s.Policies) == 0 {
 		return nil
 	}
 
 	s.Mode = types.ModeDefault
-	s.Engine = ""
+	s.Engine = otherengine.Engine{}
 	s.Services = nil // the engine judges the ends that a row has
 	_, err := staged.Judge(all, s, visit)
 	return err
@@ -63,7 +63,7 @@ func Correct(record *history.Record, s simulate.Sketch) (*history.Record, Calls,
 			return
 		}
 
-		denial := denialOf(c.Row, ends[0], s.Engine)
+		denial := denialOf(c.Row, ends[0], s.Engine.Name)
 		denials = append(denials, denial)
 		replaced[c.Key] = c.Ingress == denial.Ingress
 		calls[denial.Connection()] = policyOf(ends[0])

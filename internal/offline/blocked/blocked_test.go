@@ -12,6 +12,7 @@ import (
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/staged"
 	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 )
@@ -35,7 +36,7 @@ func clusterWith(t *testing.T, policies string) simulate.Sketch {
 	objects, err := k8s.Decode([]byte(policies), "")
 	require.NoError(t, err)
 
-	s := simulate.Sketch{Cluster: "default", Engine: "kube-router"}
+	s := simulate.Sketch{Cluster: "default", Engine: otherengine.Engine{Name: "kube-router"}}
 	s.Policies, err = k8s.TranslateAll(objects, k8s.Options{ClusterName: s.Cluster})
 	require.NoError(t, err)
 	for name, node := range nodeOf {
@@ -121,9 +122,9 @@ func TestTheCheckCutsWhatFilesTakeFromTheEngineButNotWhatPassesInSpiteOfIt(t *te
 		Record:  recordOf(sent("api"), arrived("api"), sent("far"), arrived("far")),
 		InForce: clusterWith(t, onlyAPI+everybody),
 		Staged:  clusterWith(t, withoutRule+everybody),
-		Engine:  "kube-router",
+		Engine:  otherengine.Engine{Name: "kube-router"},
 	}
-	check.InForce.Engine, check.Staged.Engine = "", ""
+	check.InForce.Engine, check.Staged.Engine = otherengine.Engine{}, otherengine.Engine{}
 
 	result, err := check.Run()
 	require.NoError(t, err)

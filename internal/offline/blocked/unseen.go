@@ -33,6 +33,6 @@ func Unseen(record *history.Record, s simulate.Sketch, namespace string) ([]stri
 	}
 
 	list := spell.FirstFew(slices.Sorted(maps.Keys(named)), callsInWarning)
-	return []string{s.Engine + " may block these earlier calls now, which Weir would not see: " + list +
+	return []string{s.Engine.Name + " may block these earlier calls now, which Weir would not see: " + list +
 		"; allow their addresses there by ipBlock"}, nil
 }

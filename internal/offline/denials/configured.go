@@ -54,7 +54,7 @@ func (q Request) PlanConfigured(to []string) (Plan, error) {
 	}
 	p.configured = calls
 
-	judged, err := judge(connections, p.Policies)
+	judged, err := p.judge(connections, p.Policies)
 	if err != nil {
 		return Plan{}, err
 	}

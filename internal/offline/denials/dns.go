@@ -168,7 +168,7 @@ func allowedLookups(client *policy.SelectorPolicy) (names []types.NameMatch) {
 
 // nameServers returns the lookups that the client may make, or has tried of late.
 func (p *planner) nameServers(lookups []*traffic.Connection) (servers []*traffic.Connection, err error) {
-	judged, err := judge(lookups, p.Policies)
+	judged, err := p.judge(lookups, p.Policies)
 	for _, d := range judged {
 		if d.verdict.Unjudged != nil || d.verdict.Egress == nil {
 			continue

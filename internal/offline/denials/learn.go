@@ -194,7 +194,7 @@ func (l *learner) sortCalls() (wanted, others []denial, err error) {
 	if others, err = l.deniedAtIngress(others); err != nil || len(recent) == 0 {
 		return nil, others, err
 	}
-	if wanted, err = judge(withBothDNSProtocols(byName(recent)), l.Policies); err != nil {
+	if wanted, err = l.judge(withBothDNSProtocols(byName(recent)), l.Policies); err != nil {
 		return nil, nil, err
 	}
 	for _, d := range wanted {
@@ -208,7 +208,7 @@ func (l *learner) sortCalls() (wanted, others []denial, err error) {
 
 // stillAllowed keeps the calls that the policies allow today.
 func (l *learner) stillAllowed(calls []*traffic.Connection) ([]denial, error) {
-	judged, err := judge(calls, l.Policies)
+	judged, err := l.judge(calls, l.Policies)
 	return slices.DeleteFunc(judged, func(d denial) bool { return !l.passes(d) }), err
 }
 

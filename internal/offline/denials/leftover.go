@@ -36,7 +36,7 @@ func (p *planner) completeWithoutLeftovers(chosen, others []denial) (Plan, error
 		return p.complete(chosen, others)
 	}
 
-	working, err := judge(withBothDNSProtocols(byName(p.all)), p.Policies)
+	working, err := p.judge(withBothDNSProtocols(byName(p.all)), p.Policies)
 	if err != nil {
 		return Plan{}, err
 	}

@@ -22,7 +22,7 @@ func Reopened(record *history.Record, suggested []k8s.Object) (names []string, e
 		return nil, err
 	}
 
-	judged, err := judge(closed, s)
+	judged, err := new(planner).judge(closed, s)
 	for _, d := range judged {
 		hasRule := func(j *explain.Judgement) bool {
 			return j != nil && d.Outcomes[j.Direction] == history.Denied && j.Decider().Kind == types.KindPolicy

@@ -43,7 +43,7 @@ func Leftovers(cluster simulate.Sketch) (found []Leftover) {
 			others := slices.DeleteFunc(slices.Clone(cluster.Policies), func(other *types.Policy) bool {
 				return other.IsSupplement() || !other.Isolates(leftover.Direction) || !other.Selects(pod)
 			})
-			isAlone = isAlone || len(otherengine.Policies(others)) == 0
+			isAlone = isAlone || len(otherengine.Engine{}.Policies(others)) == 0
 			leftover.HasNeededRules = leftover.HasNeededRules || len(others) > 0
 		}
 		if isAlone {

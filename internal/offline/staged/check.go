@@ -13,6 +13,7 @@ import (
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/internal/offline/warnings"
+	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/offline/replay"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy"
@@ -36,9 +37,9 @@ type Check struct {
 	StartedAt       func(inventory.Pod) time.Time // needed with a Cluster
 	Unread          []string                      // warnings about what Cluster lacks
 	InForce, Staged simulate.Sketch
-	Engine          string // another plugin that enforces the NetworkPolicies; the Record has its blocked calls as denied
-	Namespace       string // of the pods whose policies count; empty: all
-	SkipOpen        bool   // the caller lists the open connections itself, except those that Result.Supersedes
+	Engine          otherengine.Engine // another plugin that enforces the NetworkPolicies; the Record has its blocked calls as denied
+	Namespace       string             // of the pods whose policies count; empty: all
+	SkipOpen        bool               // the caller lists the open connections itself, except those that Result.Supersedes
 
 	// ClientsAreWorld reports whether no node takes an outside client for a node today. It may be nil.
 	ClientsAreWorld func() bool

@@ -6,7 +6,6 @@ import (
 
 	"github.com/weirnet/weir/internal/clauses"
 	"github.com/weirnet/weir/internal/offline/traffic"
-	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/offline/replay"
 	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/explain"
@@ -21,7 +20,7 @@ func (q Check) withEngine(s simulate.Sketch) simulate.Sketch {
 // If one passes although the NetworkPolicies in force deny it, they do not decide in the other engine, as under a
 // policy of Calico. Then only Weir's verdict counts.
 func (q Check) judgeInBothEngines(passing []*traffic.Connection, visit func(*traffic.Connection, replay.Verdict)) (warnings []string, err error) {
-	if q.Engine == "" {
+	if q.Engine.Name == "" {
 		return Judge(passing, q.Staged, visit)
 	}
 
@@ -43,14 +42,14 @@ func isOfEngine(j *explain.Judgement) bool { return j != nil && j.Rule.Ref.Engin
 
 // withdrawnFromEngine describes what only the other engine stops allowing, given what Weir does.
 func (q Check) withdrawnFromEngine(ofWeir []string, workloads []clauses.Workload) (lines []string) {
-	if q.Engine == "" {
+	if q.Engine.Name == "" {
 		return nil
 	}
 
-	change := clauses.Change{Before: otherengine.Policies(q.InForce.Policies), After: otherengine.Policies(q.Staged.Policies), Workloads: workloads}
+	change := clauses.Change{Before: q.Engine.Policies(q.InForce.Policies), After: q.Engine.Policies(q.Staged.Policies), Workloads: workloads}
 	for _, line := range change.Withdrawn(q.Namespace) {
 		if !slices.Contains(ofWeir, line) {
-			lines = append(lines, line+"; "+q.Engine+" reads only NetworkPolicies")
+			lines = append(lines, line+"; "+q.Engine.Name+" reads only "+q.Engine.KindsText())
 		}
 	}
 	return lines

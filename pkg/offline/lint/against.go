@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/offline/simulate"
@@ -24,7 +25,7 @@ func (l *linter) against() {
 		return // two pods with one address: that is reported where they are read
 	}
 	l.ports(c)
-	w := &watch{rules: map[string]*fate{}, most: l.most, hasEngine: l.world.Engine != ""}
+	w := &watch{rules: map[string]*fate{}, most: l.most, engine: l.world.Engine}
 	for key, dead := range l.dead {
 		w.rules[key] = &fate{decided: dead} // it has its finding, so nothing is asked for it
 	}
@@ -118,7 +119,7 @@ type watch struct {
 	most  int
 	over  bool // there is more to ask than is asked
 
-	hasEngine bool // see World.Engine
+	engine otherengine.Engine // see World.Engine
 }
 
 // maxAsked is the most packets asked about. Where there are more, no rule is
@@ -140,6 +141,7 @@ type fate struct {
 func (w *watch) of(r types.RuleRef, id types.RuleID) *fate {
 	f := w.byID[id]
 	if f == nil {
+		r.Engine = "" // a rule is needed if it decides in either engine
 		key := r.Key()
 		if f = w.rules[key]; f == nil {
 			f = &fate{}

@@ -12,6 +12,7 @@ import (
 	npapi "sigs.k8s.io/network-policy-api/apis/v1beta1"
 
 	"github.com/weirnet/weir/internal/allowall"
+	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/internal/service/standin"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/offline/simulate"
@@ -40,7 +41,7 @@ type World struct {
 	Mesh       *simulate.Sketch                 // the same cluster with its peers; nil: none is known
 	StandIns   *standin.Set                     // the addresses that stand for Services
 	Setup      standin.Setup                    // what the input shows of the nodes
-	Engine     string                           // another plugin that enforces the NetworkPolicies too; empty: none is known
+	Engine     otherengine.Engine               // another plugin that enforces some policies too; without a name, none is known
 
 	// HasAllPodsOf reports whether a partial world lacks no pod of a namespace; nil: it may lack any.
 	HasAllPodsOf func(namespace string) bool

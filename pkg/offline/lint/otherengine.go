@@ -8,23 +8,23 @@ import (
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
-// noteForEngine remembers what the matches of a packet mean to a plugin that enforces only NetworkPolicies.
+// noteForEngine remembers what the matches of a packet mean to a plugin that enforces only some kinds.
 func (w *watch) noteForEngine(ms []policy.Match) {
-	if engine := ms[0].Ref.Engine; engine != "" {
+	if ms[0].IsOnlyOfEngine() {
 		for _, m := range ms[1:] {
 			if m.Ref.Kind == types.KindPolicy {
-				w.of(m.Ref, m.Entry.Rule).blocker = engine
+				w.of(m.Ref, m.Entry.Rule).blocker = ms[0].Ref.Engine
 			}
 		}
 		return
 	}
 
 	// That plugin needs its own rule for a packet that Weir allows by another kind.
-	i := slices.IndexFunc(ms, func(m policy.Match) bool { return m.Ref.Kind == types.KindPolicy && otherengine.Reads(m.Ref.Resource) })
+	i := slices.IndexFunc(ms, func(m policy.Match) bool { return m.Ref.Kind == types.KindPolicy && w.engine.Reads(m.Ref.Resource) })
 	if i > 0 && ms[0].Entry.Verdict == types.Allow && otherengine.IsNetworkPolicy(ms[i].Ref.Resource) {
 		f := w.of(ms[i].Ref, ms[i].Entry.Rule)
 		f.decidesAlone = true
-		f.decided = f.decided || w.hasEngine
+		f.decided = f.decided || w.engine.Name != ""
 	}
 }
 

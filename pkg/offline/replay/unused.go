@@ -83,7 +83,7 @@ func FindUnused(all []*traffic.Connection, s simulate.Sketch) (found []Unused, e
 				}
 				use(side.Rule.Ref)
 				for _, other := range side.Losers {
-					if side.Rule.Ref.Engine == "" {
+					if !side.Rule.IsOnlyOfEngine() {
 						use(other.Ref)
 					} else if other.Ref.Part > 0 {
 						parts[other.Ref.Part-1].blockedBy = side.Rule.Ref.String()

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -41,12 +40,15 @@ func (c *classifier) newRuleSet(e End, dir types.Direction) *ruleSet {
 	d := s.policy.Direction(dir)
 	s.selectors = make([]selectorUse, 0, len(d.Rules))
 	meaning := appendInts(make([]byte, 0, 128), int(d.Default.Verdict))
-	hasEngine := s.policy.Subject.Engine != "" // that reads only some kinds
+	engine := s.policy.Subject.Engine
+	hasEngine := engine.Name != "" // that reads only some kinds
+	rules := d.Rules
 	if hasEngine {
-		meaning = appendInts(meaning, bit(slices.ContainsFunc(d.Isolating, otherengine.Reads)))
+		meaning = appendInts(meaning, bit(slices.ContainsFunc(d.Isolating, engine.Reads)), len(rules))
+		rules = append(slices.Clip(rules), s.policy.RulesOnlyOfEngine(dir)...)
 	}
-	for i := range d.Rules {
-		r := &d.Rules[i]
+	for i := range rules {
+		r := &rules[i]
 		selectors := c.selectorsOf(r.Peers)
 		for _, n := range selectors {
 			use := selectorUse{selector: n, ports: r.Ports}
@@ -57,7 +59,7 @@ func (c *classifier) newRuleSet(e End, dir types.Direction) *ruleSet {
 		}
 		meaning = appendInts(appendInts(meaning, int(r.Precedence), int(r.Verdict), bit(r.Ports == nil), len(r.Ports)), selectors...)
 		if hasEngine {
-			meaning = appendInts(meaning, bit(otherengine.Reads(r.Ref.Resource)))
+			meaning = appendInts(meaning, bit(engine.Reads(r.Ref.Resource)))
 		}
 		if r.L7 != nil { // the class of the precedence announces this part
 			meaning = appendInts(meaning, c.words.of(r.L7.String()), bit(namesHost(&r.Rule)))

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/internal/service/standin"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -35,7 +36,7 @@ type Sketch struct {
 	PodRanges  []PodRange            // for pods without addresses; a family without one has the pool of a lab
 	Workloads  []Workload
 	Setup      standin.Setup
-	Engine     string // see World
+	Engine     otherengine.Engine // see World
 
 	Peers    []Sketch           // the other clusters of a mesh; see WithPeer
 	Joined   []string           // the clusters whose pods it imports, also if they are not among Peers; nil: all

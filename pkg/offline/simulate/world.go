@@ -3,6 +3,7 @@ package simulate
 import (
 	"net/netip"
 
+	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/internal/service/standin"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
@@ -24,7 +25,7 @@ type World struct {
 	// APIServers holds the node of each address of the API server that belongs to one.
 	APIServers map[netip.Addr]string
 	Workloads  []Workload
-	Engine     string // another plugin that enforces the NetworkPolicies too; empty: none. Decide leaves its verdict out
+	Engine     otherengine.Engine // another plugin that enforces some policies too, if it has a name. Decide leaves its verdict out
 
 	namespaces map[string]map[string]string // labels by name; from a Sketch
 	members    []member                     // its own cluster, and then the peers; from a Sketch

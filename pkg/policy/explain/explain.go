@@ -178,7 +178,7 @@ func judge(x *policy.Index, dir types.Direction, q Question) *Judgement {
 			continue // no rule of a user
 		}
 		if m.Entry.Precedence != types.DefaultPrecedence && (j.Proxy == nil || !m.Entry.Precedence.SameLevel(j.Rule.Entry.Precedence)) {
-			j.Losers = append(j.Losers, Loser{m, lost(j.Rule.Entry, j.Rule.Ref, m)})
+			j.Losers = append(j.Losers, Loser{m, lost(j.Rule, m)})
 		}
 	}
 	return j
@@ -195,9 +195,10 @@ func deniedByFullMap(j *Judgement) *Judgement {
 }
 
 // lost says why a line that matches did not decide.
-func lost(won types.Entry, decider types.RuleRef, m policy.Match) string {
+func lost(winner, m policy.Match) string {
+	won, decider := winner.Entry, winner.Ref
 	switch {
-	case decider.Engine != "":
+	case winner.IsOnlyOfEngine():
 		return "because " + decider.Engine + " must allow the connection too, and does not read this kind"
 	case m.Skipped:
 		return "skipped, because a stronger rule of the same tier passed to the next tier"

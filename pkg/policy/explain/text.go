@@ -66,8 +66,12 @@ func (j *Judgement) outline(end Peer) (out whytext.End) {
 		out.Details = append(out.Details, fmt.Sprintf("judged from this node's copy of pods and policies; node %s enforces it, and was not asked for policies or settings of its own", end.Predicted))
 	}
 	if end.Audit && j.Verdict == types.Deny && !j.closed() && j.Rule.Ref.Engine == "" {
-		out.Audited = true
-		out.Details = append(out.Details, fmt.Sprintf("but let through, because %s is in audit mode", end.Name))
+		remark := fmt.Sprintf("but let through, because %s is in audit mode", end.Name)
+		if j.Rule.EngineDeniesToo {
+			remark = fmt.Sprintf("%s is in audit mode, but %s blocks the connection too", end.Name, end.Policy.Subject.Engine.Name)
+		}
+		out.Audited = !j.Rule.EngineDeniesToo
+		out.Details = append(out.Details, remark)
 	}
 	if end.Policy != nil && types.IsNode(end.Policy.Subject.Labels) && j.Verdict == types.Deny {
 		out.Details = append(out.Details, "the built-in host rule still allows established TCP connections, and the agent's own connections to its stores")
