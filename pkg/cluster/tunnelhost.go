@@ -15,28 +15,42 @@ import (
 )
 
 // tunnelPortStep keeps the default of the node's firewall from dropping the tunnel's packets.
+// If it cannot, the administrator may have opened the port. Only a packet that arrives afterwards shows that.
 func (c *Cluster) tunnelPortStep() upkeep.Step {
 	const code = "tunnel-port"
-	var opened []netip.AddrPort
-	isClean := false // a node without the tunnel reads its firewall only once
+	var (
+		opened   []netip.AddrPort
+		isClean  bool   // a node without the tunnel reads its firewall only once
+		isFailed bool   // the last attempt has left a chain without its rule
+		received uint64 // by the tunnel, until the first such attempt
+		isSilent bool   // none has arrived since
+	)
 	return upkeep.Step{Name: "Port of the tunnel", Topic: upkeep.TopicFilter, Codes: []string{code},
-		Due: func() bool { return !slices.Equal(opened, c.endsToOpen()) },
+		Due: func() bool { return isSilent || !slices.Equal(opened, c.endsToOpen()) },
 		Ensure: func(ctx context.Context) (r upkeep.Result, _ error) {
 			opened = c.endsToOpen()
 			if !c.planned || (isClean && len(opened) == 0) {
 				return r, nil
 			}
 
-			err := filter.OpenTunnel(ctx, opened)
-			isClean = err == nil && len(opened) == 0
-			if err != nil && len(opened) > 0 { // not an error of the step: the port may be open anyway
+			failure := filter.OpenTunnel(ctx, opened)
+			isClean = failure == nil && len(opened) == 0
+
+			device, err := tunnel.Find()
+			if !isFailed {
+				received = device.Received()
+			}
+			isFailed = failure != nil && len(opened) > 0
+			isSilent = isFailed && device.Received() == received
+
+			if isSilent && slices.ContainsFunc(c.nodes, func(n Node) bool { return !n.Local }) {
 				r.Warnings = []health.Warning{{
 					Code: code,
-					Text: "the node's firewall may drop the packets of the tunnel: " + err.Error(),
+					Text: "no packet has arrived through the tunnel, and the node's firewall may drop them: " + failure.Error(),
 					Next: "open the tunnel's UDP port yourself, as in https://weirnet.github.io/weir/kubernetes/#firewall-ports",
 				}}
 			}
-			return r, nil
+			return r, err
 		},
 		Undo: func(ctx context.Context) error { return filter.OpenTunnel(ctx, nil) },
 		List: filter.TunnelRules,

@@ -328,7 +328,7 @@
       cause: The VXLAN device cannot be set up, often because its port is taken.
       next: Follow the warning; see [the tunnel](cluster.md#the-tunnel).
     - code: tunnel-port
-      cause: The rule for the tunnel cannot be added to the node's firewall.
+      cause: The node's firewall refuses the rule for the tunnel, and no packet has arrived through it.
       next: Open [the port](routing.md) yourself.
     - code: encryption
       cause: A WireGuard device, its routes or a key file cannot be written.

@@ -1,13 +1,11 @@
 package upkeep
 
 import (
-	"fmt"
 	"net/netip"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -16,28 +14,9 @@ import (
 	"github.com/weirnet/weir/pkg/testutils"
 )
 
-// ownTable makes a table that no other program can change, as firewalld does.
-func ownTable(t *testing.T, name, chains string) {
-	owner := exec.CommandContext(t.Context(), "nft", "--interactive")
-	input, err := owner.StdinPipe()
-	require.NoError(t, err)
-	require.NoError(t, owner.Start())
-	t.Cleanup(func() { _ = owner.Wait() }) // the context has killed it
-
-	_, err = fmt.Fprintf(input, "table %s { flags owner; %s; }\n", name, strings.Join(strings.Fields(chains), " "))
-	require.NoError(t, err)
-	for range 500 {
-		if exec.CommandContext(t.Context(), "nft", "list table "+name).Run() == nil {
-			return
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
-	t.Fatal("nft has not made the table")
-}
-
 func TestAFirewallThatDropsForwardedClientsGetsAWarning(t *testing.T) {
 	testutils.Kernel(t, testutils.Tool("nft"))
-	ownTable(t, "ip fw", `chain c { type filter hook forward priority 0; policy drop;
+	testutils.LockedTable(t, testutils.OwnNetns, "ip fw", `chain c { type filter hook forward priority 0; policy drop;
 		iifname "lxc*" accept; oifname "lxc*" accept; ip saddr 10.0.2.0/24 accept; ip daddr 10.0.2.0/24 accept; }`)
 
 	pools := []Pool{{Prefix: netip.MustParsePrefix("10.0.1.0/24")}}
@@ -61,7 +40,7 @@ func TestAFirewallThatDropsForwardedClientsGetsAWarning(t *testing.T) {
 
 func TestAZoneThatTrustsAllPodsBreaksNone(t *testing.T) {
 	testutils.Kernel(t, testutils.Tool("nft"))
-	ownTable(t, "inet firewalld", `chain filter_FWD_trusted { accept; };
+	testutils.LockedTable(t, testutils.OwnNetns, "inet firewalld", `chain filter_FWD_trusted { accept; };
 		chain filter_FORWARD_POLICIES { ip saddr 10.0.0.0/16 goto filter_FWD_trusted; };
 		chain filter_FORWARD { type filter hook forward priority 10;
 			ct state { established, related } accept; jump filter_FORWARD_POLICIES; reject with icmpx admin-prohibited; }`)

@@ -65,6 +65,7 @@ func TestTunnel(t *testing.T) {
 			step("T18 the node makes no fragments", p.noFragmentsAreMade)
 			step("forged packets are dropped", p.forgedPacketsAreDropped)
 			step("a firewall's default lets the tunnel in", p.inputPolicyDrops)
+			step("a locked firewall is reported until it lets the tunnel in", p.lockedInputDrops)
 			step("checksums are right", p.checksumsAreRight)
 			if outer == 0 {
 				step("the outer header follows the node", p.outerHeaderFollowsTheNode)

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 )
 
@@ -50,4 +51,19 @@ func (p tunnelPair) inputPolicyDrops(t *testing.T) {
 	restart(t, p.n2, "--accept-forward=false")
 	p.n2.Eventually("the rule is gone", func() bool { return !strings.Contains(box.Sh(t, p.n2.Node(), "nft list table inet ufw"), "8472") })
 	box.Sh(t, p.n2.Node(), "nft delete table inet ufw")
+}
+
+// The firewall is like that of firewalld, whose administrator then opens the port.
+func (p tunnelPair) lockedInputDrops(t *testing.T) {
+	const warning = "no packet has arrived through the tunnel"
+	restart(t, p.n2, "--accept-forward")
+	asOwner := testutils.LockedTable(t, p.n2.Node().Path(), "inet locked",
+		"chain in { type filter hook input priority 0; policy drop; ct state established accept; meta l4proto icmpv6 accept; }")
+	awaitWarning(t, p.n2, warning)
+	require.Contains(t, warnings(t, p.n2), "another program owns its table")
+
+	asOwner("add rule inet locked in udp dport 8472 accept")
+	p.n2.Eventually("the warning is gone", func() bool {
+		return p.n1.Try(p.a.Netns, p.a.Addresses[0], p.b.Addresses[0], udp53) == nil && !strings.Contains(warnings(t, p.n2), warning)
+	})
 }

@@ -44,7 +44,20 @@ func (r Rule) insertNft(b *nft.Batch) {
 
 // nftChains reads the base chains that see forwarded packets.
 func nftChains(ctx context.Context, podLinks string) (out []seen, ours []Rule, err error) {
-	err = nft.With(ctx, func(conn nft.Conn) error {
+	err = eachFilterChain(ctx, nftables.ChainHookForward, func(conn nft.Conn, chain Chain) error {
+		t := chain.inKernel().Table
+		callers := func(name string) (int, error) { return conn.Callers(t, name) }
+		places, rules, err := newReader(nftTable(conn, t, podLinks), callers).read(chain)
+		out = append(out, places...)
+		ours = append(ours, rules...)
+		return err
+	})
+	return out, ours, err
+}
+
+// eachFilterChain visits the base chains of a hook until an error. A kernel without nftables has none.
+func eachFilterChain(ctx context.Context, hook *nftables.ChainHook, visit func(nft.Conn, Chain) error) error {
+	err := nft.With(ctx, func(conn nft.Conn) error {
 		tables, err := conn.Tables()
 		if err != nil {
 			return err
@@ -52,7 +65,7 @@ func nftChains(ctx context.Context, podLinks string) (out []seen, ours []Rule, e
 		chains, err := conn.Chains(&nftables.Table{})
 		for _, c := range chains {
 			chain := Chain{Tool: "nft", Family: familyName(c.Table), Table: c.Table.Name, Name: c.Name}
-			if chain.Family == "" || c.Type != nftables.ChainTypeFilter || *c.Hooknum != *nftables.ChainHookForward {
+			if chain.Family == "" || c.Type != nftables.ChainTypeFilter || *c.Hooknum != *hook {
 				continue
 			}
 			chain.owned = slices.ContainsFunc(tables, func(t *nftables.Table) bool {
@@ -62,20 +75,16 @@ func nftChains(ctx context.Context, podLinks string) (out []seen, ours []Rule, e
 				chain.Drops = "policy"
 			}
 
-			callers := func(name string) (int, error) { return conn.Callers(c.Table, name) }
-			places, rules, err := newReader(nftTable(conn, c.Table, podLinks), callers).read(chain)
-			if err != nil {
+			if err := visit(conn, chain); err != nil {
 				return err
 			}
-			out = append(out, places...)
-			ours = append(ours, rules...)
 		}
 		return err
 	})
 	if errors.Is(err, nft.ErrUnsupported) {
-		return nil, nil, nil
+		return nil
 	}
-	return out, ours, err
+	return err
 }
 
 func familyName(t *nftables.Table) string {

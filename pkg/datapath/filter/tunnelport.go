@@ -40,16 +40,14 @@ func (r tunnelRule) comment() string { return tunnelComment + r.end.String() }
 
 // OpenTunnel makes each input chain that drops by default accept UDP to these ends of the tunnel, and removes
 // Weir's rules for other ends. The rules stand right before the default, so that those of the administrator win.
-// It leaves out the chains that it may not change, such as those that firewalld has locked.
+// A chain that needs a rule and may not be changed, as one that firewalld has locked, is an error.
 func OpenTunnel(ctx context.Context, ends []netip.AddrPort) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
 	chains, err := inputChains(ctx)
 	for _, c := range chains {
-		if failed := c.keep(ctx, ends); !errors.Is(failed, unix.EPERM) {
-			err = errors.Join(err, failed)
-		}
+		err = errors.Join(err, c.keep(ctx, ends))
 	}
 	return err
 }
@@ -101,6 +99,9 @@ func (c input) keep(ctx context.Context, ends []netip.AddrPort) error {
 // the native match, and could save and restore the rule without its port.
 func (r tunnelRule) add(ctx context.Context) error {
 	c := r.chain
+	if !c.Writable() {
+		return errors.New(c.Obstacle())
+	}
 	if !c.nft() {
 		return run(ctx, append([]string{c.Tool, "-w", "2", "-I", c.Name, strconv.Itoa(c.after.number + 1)}, r.words()...))
 	}
@@ -135,12 +136,9 @@ func (r tunnelRule) words() []string {
 	return []string{"-d", r.end.Addr().String(), "-p", "udp", "--dport", strconv.Itoa(int(r.end.Port())), "-m", "comment", "--comment", r.comment(), "-j", "ACCEPT"}
 }
 
-// inputChains returns those that this process can change.
+// inputChains reads those of both back ends. After an error, it still returns the ones that it has read.
 func inputChains(ctx context.Context) (out []input, err error) {
-	add := func(chain Chain, drops bool, t table) error {
-		if drops {
-			chain.Drops = "policy"
-		}
+	add := func(chain Chain, t table) error {
 		c, err := t.readInput(chain)
 		if err == nil {
 			out = append(out, c)
@@ -148,26 +146,17 @@ func inputChains(ctx context.Context) (out []input, err error) {
 		return err
 	}
 
-	err = nft.With(ctx, func(conn nft.Conn) error {
-		chains, err := conn.Chains(&nftables.Table{})
-		for _, c := range chains {
-			chain := Chain{Tool: "nft", Family: familyName(c.Table), Table: c.Table.Name, Name: c.Name}
-			if chain.Family != "" && c.Type == nftables.ChainTypeFilter && *c.Hooknum == *nftables.ChainHookInput {
-				err = errors.Join(err, add(chain, *c.Policy == nftables.ChainPolicyDrop, nftTable(conn, c.Table, "")))
-			}
-		}
-		return err
+	err = eachFilterChain(ctx, nftables.ChainHookInput, func(conn nft.Conn, chain Chain) error {
+		return add(chain, nftTable(conn, chain.inKernel().Table, ""))
 	})
-	if errors.Is(err, nft.ErrUnsupported) {
-		err = nil
-	}
 
 	for _, family := range xtables.Families {
 		chain := Chain{Tool: family.Tool, Family: family.Name, Name: "INPUT"}
-		if chain.Writable() {
-			chains, failed := family.Read(legacyTable)
-			err = errors.Join(err, failed, add(chain, chains[chain.Name].Policy == xtables.Drop, legacyRules(chains, "")))
+		chains, failed := family.Read(legacyTable)
+		if chains[chain.Name].Policy == xtables.Drop {
+			chain.Drops = "policy"
 		}
+		err = errors.Join(err, failed, add(chain, legacyRules(chains, "")))
 	}
 	return out, err
 }

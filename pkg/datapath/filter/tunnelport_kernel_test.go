@@ -48,3 +48,24 @@ func TestTheRuleForTheTunnelStandsBetweenTheAdministratorsRulesAndTheDefault(t *
 		})
 	}
 }
+
+func TestAnInputChainThatDropsAndCannotBeChangedIsAnError(t *testing.T) {
+	ends := []netip.AddrPort{netip.MustParseAddrPort("192.0.2.1:8472")}
+
+	t.Run("locked", func(t *testing.T) {
+		testutils.Kernel(t, testutils.Tool("nft"))
+		testutils.LockedTable(t, testutils.OwnNetns, "inet open", "chain in { type filter hook input priority 0; }")
+		require.NoError(t, OpenTunnel(t.Context(), ends))
+
+		testutils.LockedTable(t, testutils.OwnNetns, "inet closed", "chain in { type filter hook input priority 0; policy drop; }")
+		require.ErrorContains(t, OpenTunnel(t.Context(), ends), "nft chain inet closed in: another program owns its table")
+		require.NoError(t, OpenTunnel(t.Context(), nil))
+	})
+
+	t.Run("without its tool", func(t *testing.T) {
+		testutils.Kernel(t, testutils.Tool("iptables-legacy"))
+		restore(t, "iptables-legacy", "-P INPUT DROP\n")
+		t.Setenv("PATH", t.TempDir())
+		require.ErrorContains(t, OpenTunnel(t.Context(), ends), "the agent has no iptables-legacy")
+	})
+}

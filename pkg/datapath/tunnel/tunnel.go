@@ -44,6 +44,14 @@ type Device struct{ link *netlink.Vxlan }
 // Index returns the number of the device.
 func (d *Device) Index() int { return d.link.Index }
 
+// Received returns how many packets had arrived through the tunnel. d may be nil.
+func (d *Device) Received() uint64 {
+	if d == nil {
+		return 0
+	}
+	return d.link.Statistics.RxPackets
+}
+
 // Find returns the device, or nil if there is none.
 func Find() (*Device, error) {
 	l, err := netlink.LinkByName(Name)
