@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/google/nftables"
+	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 )
@@ -40,6 +41,27 @@ func (e Exprs) And(mask []byte) Exprs {
 		Mask:           mask,
 		Xor:            make([]byte, len(mask)),
 	})
+}
+
+// Replace gives some bits of a loaded mark a value, and keeps those of other programs.
+func (e Exprs) Replace(bits, value uint32) Exprs {
+	return e.then(&expr.Bitwise{
+		SourceRegister: register,
+		DestRegister:   register,
+		Len:            4,
+		Mask:           binaryutil.NativeEndian.PutUint32(^bits),
+		Xor:            binaryutil.NativeEndian.PutUint32(value),
+	})
+}
+
+// StoreMark makes the loaded value the packet's mark.
+func (e Exprs) StoreMark() Exprs {
+	return e.then(&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: register})
+}
+
+// SetMark gives some bits of the packet's mark a value.
+func SetMark(bits, value uint32) Exprs {
+	return Meta(expr.MetaKeyMARK).Replace(bits, value).StoreMark()
 }
 
 // Is matches if the loaded value begins with these bytes.

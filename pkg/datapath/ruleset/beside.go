@@ -27,15 +27,7 @@ func (b *builder) besideTunnel(r Rules) {
 	b.Append(c, "", nft.Meta(expr.MetaKeyIIFNAME).IsName(r.Tunnel.Device), nft.Accept)
 	b.Append(c, "", nft.Meta(expr.MetaKeyMARK).And(hostOrder.PutUint32(markMask)).IsNot(0, 0, 0, 0), nft.Accept)
 
-	mark := append(nft.Meta(expr.MetaKeyMARK),
-		&expr.Bitwise{
-			SourceRegister: 1,
-			DestRegister:   1,
-			Len:            4,
-			Mask:           hostOrder.PutUint32(^uint32(route.MainMark)),
-			Xor:            hostOrder.PutUint32(route.MainMark),
-		},
-		&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: 1})
+	mark := nft.SetMark(route.MainMark, route.MainMark)
 	fromPod := nft.Meta(expr.MetaKeyIIFNAME).Is([]byte(r.PodLinks)...)
 	isReply := nft.Exprs{&expr.Ct{Key: expr.CtKeyDIRECTION, Register: 1}}.Is(reply)
 	pools := b.prefixSets("own", r.Pools)

@@ -50,21 +50,11 @@ func (b *builder) forwardedClients(k KubeProxy, podLinks string) {
 	c := b.chain("forwarded", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, 99)
 	pods := b.prefixSets("pods", k.Pods)
 	notOwn := nft.Meta(expr.MetaKeyIIF).IsNot(0, 0, 0, 0)
-	unmark := append(nft.Meta(expr.MetaKeyMARK).And(hostOrder.PutUint32(^uint32(kubeProxyMark))),
-		&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: 1})
+	unmark := nft.SetMark(kubeProxyMark, 0)
 
 	if k.KnownClients {
 		toLocalPod := nft.Meta(expr.MetaKeyOIFNAME).Is([]byte(podLinks)...)
-		b.Append(c, "", markedByKubeProxy(), notOwn, toLocalPod, nft.Meta(expr.MetaKeyMARK), nft.Exprs{
-			&expr.Bitwise{
-				SourceRegister: 1,
-				DestRegister:   1,
-				Len:            4,
-				Mask:           hostOrder.PutUint32(^uint32(markMask)),
-				Xor:            hostOrder.PutUint32(markForwarded),
-			},
-			&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: 1},
-		})
+		b.Append(c, "", markedByKubeProxy(), notOwn, toLocalPod, nft.SetMark(markMask, markForwarded))
 	}
 
 	for _, a := range k.Sources {
