@@ -87,7 +87,7 @@ func (a *app) runDenied(c *cobra.Command, args []string, fromAgents bool, q *his
 	files := policyFiles(c)
 	if f.into != "" {
 		if _, err := os.Stat(f.into); err != nil {
-			return fmt.Errorf("--into: %w; give the directory or the file that holds the policies", err)
+			return fmt.Errorf("--into: %w; give the directory or the file that holds the policies, or leave --into out to print new ones", err)
 		}
 		if folder, err = a.openFolder(c, f.into, q, fromAgents && len(args) == 0); err != nil {
 			return fmt.Errorf("--into: %w", err)

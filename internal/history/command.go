@@ -1,6 +1,7 @@
 package history
 
 import (
+	"crypto/hmac"
 	"crypto/sha256"
 	"fmt"
 	"regexp"
@@ -11,20 +12,42 @@ import (
 	"github.com/weirnet/weir/pkg/spell"
 )
 
-// KeyPrefix begins each CallKey and CallerKey.
-const KeyPrefix = "call-"
+// keyPrefix begins each CallKey and CallerKey.
+const keyPrefix = "call-"
+
+var keyForm = regexp.MustCompile(`^` + keyPrefix + `[0-9a-f]{12}$`)
 
 // CallKey identifies a call among those of its client, and shows nothing of the server.
-// It covers all labels of the server, so that a guess of the name alone cannot be checked against it.
 func (r *Row) CallKey() string {
 	sum := sha256.Sum256(fmt.Append(nil, r.To.Labels, r.Server(), r.To.Names, r.To.Prefix, r.Ports(), " ", r.RequestText()))
-	return fmt.Sprintf("%s%x", KeyPrefix, sum[:6])
+	return fmt.Sprintf("%s%x", keyPrefix, sum[:6])
 }
 
 // CallerKey identifies a client among those of its server, and shows nothing of it. --from takes it.
 func (r *Row) CallerKey() string {
 	sum := sha256.Sum256(fmt.Append(nil, r.From.Labels, r.From.Workload, r.Server()))
-	return fmt.Sprintf("%s%x", KeyPrefix, sum[:6])
+	return fmt.Sprintf("%s%x", keyPrefix, sum[:6])
+}
+
+// Secret is a random text of one node, which tenants cannot read.
+type Secret string
+
+// Seal returns the form of a key that an Event shows, against which no guess can be checked. Other names stay as they are.
+func (s Secret) Seal(name string) string {
+	if s == "" || !IsKey(name) {
+		return name
+	}
+	mac := hmac.New(sha256.New, []byte(s))
+	mac.Write([]byte(name))
+	return fmt.Sprintf("%s%x", keyPrefix, mac.Sum(nil)[:6])
+}
+
+// IsKey reports whether a value of --to or --from is a key, sealed or not.
+func IsKey(text string) bool { return keyForm.MatchString(text) }
+
+// Means reports whether a text is a key, as a list or as the Event of any node shows it.
+func (r *Record) Means(text, key string) bool {
+	return text == key || slices.ContainsFunc(r.Nodes, func(n Coverage) bool { return n.Secret.Seal(key) == text })
 }
 
 // Destination returns the server of a row as --to takes it.

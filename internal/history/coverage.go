@@ -44,6 +44,8 @@ type Coverage struct {
 	Modes map[string]string `json:"modes,omitempty"`
 	// HostNetwork has the workloads that run in the node's own network, as namespace/name. Their calls are recorded as the node's.
 	HostNetwork []string `json:"hostNetwork,omitempty"`
+	// Secret seals the keys in the node's Events.
+	Secret Secret `json:"secret,omitempty"`
 }
 
 // Interval is a time in which a node recorded.

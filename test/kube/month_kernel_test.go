@@ -278,7 +278,7 @@ func (m *month) mendByEvents(done map[string]bool) {
 
 		done[command] = true
 		m.note("Event: %s", event)
-		m.user(command + " --into policies")
+		m.user(command)
 	}
 
 	if len(done) > before {

@@ -47,6 +47,9 @@ const listDenials = "weir flows denied --live"
 
 var allowCommand = regexp.MustCompile(`weir policy suggest .*`)
 
+// printing makes the command of an Event print new policies, for a cluster without a directory of them.
+func printing(command string) string { return strings.TrimSuffix(command, " --into policies") }
+
 func eventsOf(pod *lab.AttachedPod) string {
 	return fmt.Sprintf("kubectl -n %s describe pod %s | grep PolicyDenied", pod.Namespace, pod.Name)
 }
@@ -64,15 +67,15 @@ func (s *enforced) eventsMendDenials(t *testing.T) {
 	events := s.await(t, eventsOf(api), "pay.example.test on 80/TCP") + s.await(t, eventsOf(mailer), "another namespace on 80/TCP")
 
 	assert.NotRegexp(t, `vault|\bdb\b|n2|`+regexp.QuoteMeta(s.db.Addresses[0].String()), s.run(t, 0, "kubectl -n shop get events -o yaml"))
-	s.await(t, eventsOf(s.db), "calls from another namespace on 80/TCP")
-	assert.NotRegexp(t, `shop|mailer|\bn1\b|`+regexp.QuoteMeta(mailer.Addresses[0].String()), s.run(t, 0, "kubectl -n vault get events -o yaml"))
+	s.await(t, eventsOf(s.db), "calls from the namespace shop on 80/TCP")
+	assert.NotRegexp(t, `mailer|\bn1\b|`+regexp.QuoteMeta(mailer.Addresses[0].String()), s.run(t, 0, "kubectl -n vault get events -o yaml"))
 	s.run(t, 1, listDenials, "shop/api -> pay.example.test 80/TCP, at egress", "shop/mailer -> vault/db 80/TCP, at ingress", "2 open denials")
 	assert.NotContains(t, s.run(t, 0, "weir status --live", `(?s)n1: ok: .*open denials: 1;.*n2: .*open denials: 1;`), "all is well")
 	assert.Contains(t, s.denialMetrics(t, 1), `{source_namespace="shop"} 1`)
 
 	// No call is repeated before the list is empty, as with a nightly job.
 	for _, command := range allowCommand.FindAllString(events, -1) {
-		s.run(t, 0, command+" | kubectl apply -f -")
+		s.run(t, 0, printing(command)+" | kubectl apply -f -")
 	}
 	s.await(t, listDenials, "^0 open denials")
 	assert.NotContains(t, s.run(t, 0, "weir status --live"), "denials")
@@ -99,7 +102,7 @@ func (s *enforced) commandsAllowWhatTheyShow(t *testing.T) {
 	require.False(t, s.reaches(proxy, foreign))
 	ofList := allowCommand.FindString(s.run(t, 0, "{ "+listDenials+" -n shop || true; } | grep -A1 ^network/proxy"))
 
-	s.run(t, 0, ofEvent+" | kubectl apply -f -; "+ofList+" | kubectl apply -f -")
+	s.run(t, 0, printing(ofEvent)+" | kubectl apply -f -; "+ofList+" | kubectl apply -f -")
 	s.Boxes[0].Eventually("the shown calls pass", func() bool { return s.reaches(web, wanted) && s.reaches(proxy, wanted) })
 	s.settle()
 	assert.False(t, s.reaches(web, foreign))

@@ -172,11 +172,11 @@ func (s *enforced) serverTeamHears(t *testing.T) {
 	s.Boxes[1].Settle()
 
 	require.False(t, s.reaches(wanted, server.Addresses[0]))
-	event := s.await(t, eventsOf(server), "denies calls from another namespace on 80/TCP. To allow them, an administrator")
-	assert.NotRegexp(t, "blog|controller", event)
+	event := s.await(t, eventsOf(server), "denies calls from the namespace blog on 80/TCP. To allow them, an administrator")
+	assert.NotContains(t, event, "controller")
 	require.False(t, s.reaches(other, server.Addresses[0]))
 
-	command := allowCommand.FindString(event)
+	command := printing(allowCommand.FindString(event))
 	s.grant(t, "team", "list", "pods")
 	s.run(t, 2, command+" --as team --agent-namespace network", "an administrator runs this command")
 

@@ -74,6 +74,7 @@ func (o *Object) AsDeparted(left time.Time) (*history.Record, error) {
 		node.Watched = record.Nodes[0].Watched
 		node.Preceded = record.Nodes[0].Preceded
 		node.HidesClients = record.Nodes[0].HidesClients
+		node.Secret = record.Nodes[0].Secret
 	}
 
 	switch {

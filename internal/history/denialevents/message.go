@@ -47,15 +47,15 @@ func forOneMessage(notices []notice) (told []notice) {
 }
 
 // message describes the result of forOneMessage, and gives the command that allows just these calls.
-func message(notices []notice) string {
+func message(notices []notice, secret history.Secret) string {
 	var texts, calls []string
 	for _, n := range notices {
 		texts = append(texts, n.describe())
+		call := n.CallName()
 		if !n.forServer && hiddenServer(n.Row) != "" {
-			calls = append(calls, n.CallKey())
-		} else {
-			calls = append(calls, n.CallName())
+			call = n.CallKey()
 		}
+		calls = append(calls, secret.Seal(call))
 	}
 	slices.Sort(texts)
 
@@ -65,10 +65,10 @@ func message(notices []notice) string {
 		direction = "from"
 	}
 	if first.forServer && first.From.Namespace() != "" {
-		command = first.AdmitCommand("--live", first.CallerKey(), calls...)
+		command = first.AdmitCommand("--live", secret.Seal(first.CallerKey()), calls...)
 	}
 
-	return fmt.Sprintf("Network policy denies calls %s %s. To allow them, an administrator reviews and applies the output of: %s",
+	return fmt.Sprintf("Network policy denies calls %s %s. To allow them, an administrator adds rules to the directory of the policies: %s --into policies",
 		direction, strings.Join(texts, ", "), command)
 }
 
@@ -78,7 +78,7 @@ func foreignClient(r *history.Row) string {
 	case podname.Peer(r.Example.FromPod) != "":
 		return "another cluster"
 	case namespace != "" && namespace != r.To.Namespace():
-		return "another namespace"
+		return "the namespace " + namespace
 	case r.Caller() == labels.NameKubeAPIServer:
 		return "the API server or its node"
 	case slices.Contains(history.NodeEntities, r.Caller()):

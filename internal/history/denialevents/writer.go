@@ -33,6 +33,7 @@ const (
 // Writer is for one goroutine. All exported fields are required.
 type Writer struct {
 	Create func(context.Context, corev1.Event) error // an Event that exists is no error
+	Secret history.Secret
 	Log    *slog.Logger
 
 	written []written            // within the window
@@ -133,7 +134,7 @@ func (w *Writer) write(ctx context.Context, notices []notice) {
 	first := notices[0]
 
 	// A namespace that is being deleted, or has a quota, refuses Events. The others need not wait for it.
-	if err := w.Create(ctx, newEvent(first.pod, message(notices))); err != nil {
+	if err := w.Create(ctx, newEvent(first.pod, message(notices, w.Secret))); err != nil {
 		w.Log.Warn("Cannot write the Event of a denial; check that the agent may create events", "error", err)
 		if w.failed == nil {
 			w.failed = map[string]time.Time{}

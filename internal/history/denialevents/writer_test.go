@@ -23,6 +23,8 @@ import (
 	"github.com/weirnet/weir/pkg/workload"
 )
 
+const secret history.Secret = "of this node"
+
 // server keeps the Events, except those of the namespace that it refuses.
 type server struct {
 	events   []corev1.Event
@@ -39,7 +41,7 @@ func (s *server) newWriter() *Writer {
 		s.events = append(s.events, e)
 		return nil
 	}
-	return &Writer{Create: create, Log: slog.New(slog.DiscardHandler)}
+	return &Writer{Create: create, Secret: secret, Log: slog.New(slog.DiscardHandler)}
 }
 
 func endOf(namespace, owner string) *history.End {
@@ -113,10 +115,11 @@ func TestAMessageNamesNothingOfAnotherNamespaceAndNoPath(t *testing.T) {
 	d.Request = history.Request{Protocol: "HTTP", Method: "POST", Path: "/hooks/secret"}
 
 	assert.Equal(t, "Network policy denies calls to another namespace on 80/TCP (POST). "+
-		"To allow them, an administrator reviews and applies the output of: "+
-		"weir policy suggest --live --denied --for shop/deployment/web --to "+d.CallKey(), message(noticesOf(d)))
-	assert.Regexp(t, `^call-[0-9a-f]{12}$`, d.CallKey())
-	assert.Contains(t, message(noticesOf(denial("bank", "Deployment/web", 80))), "calls to bank/ledger on 80/TCP")
+		"To allow them, an administrator adds rules to the directory of the policies: "+
+		"weir policy suggest --live --denied --for shop/deployment/web --to "+secret.Seal(d.CallKey())+" --into policies", message(noticesOf(d), secret))
+	assert.Regexp(t, `^call-[0-9a-f]{12}$`, secret.Seal(d.CallKey()))
+	assert.NotEqual(t, message(noticesOf(d), secret), message(noticesOf(d), "of another cluster"), "a key confirms no guess")
+	assert.Contains(t, message(noticesOf(denial("bank", "Deployment/web", 80)), secret), "calls to bank/ledger on 80/TCP")
 }
 
 func TestTheCommandOfAnEventHasOnlyTheCallsThatItTells(t *testing.T) {
@@ -140,7 +143,7 @@ func TestTheCommandOfAnEventHasOnlyTheCallsThatItTells(t *testing.T) {
 }
 
 func TestTheNameOfAnOwnerStaysOneWordOfTheCommand(t *testing.T) {
-	assert.Contains(t, message(noticesOf(denial("shop", "Thing/it's; $HOME", 80))), `--for 'shop/thing/it'\''s; $HOME'`)
+	assert.Contains(t, message(noticesOf(denial("shop", "Thing/it's; $HOME", 80)), secret), `--for 'shop/thing/it'\''s; $HOME'`)
 }
 
 // atServer returns a denial by the ingress of the ledger.
@@ -151,8 +154,8 @@ func atServer(from *history.End, port int) opendenials.Denial {
 	return d
 }
 
-func TestAServerHearsOfNodesAndOtherNamespacesButNotOfTheirNames(t *testing.T) {
-	const advice = ". To allow them, an administrator reviews and applies the output of: weir policy suggest --live --denied --for bank/statefulset/ledger"
+func TestAServerHearsOfNodesAndOtherNamespacesButNotOfTheirWorkloads(t *testing.T) {
+	const advice = ". To allow them, an administrator adds rules to the directory of the policies: weir policy suggest --live --denied --for bank/statefulset/ledger"
 	request := atServer(endOf("shop", "Deployment/web"), 80)
 	request.Request = history.Request{Protocol: "HTTP", Method: "POST", Name: "secret.shop", Path: "/secret"}
 	atClient := atServer(endOf("shop", "Deployment/web"), 80)
@@ -163,10 +166,10 @@ func TestAServerHearsOfNodesAndOtherNamespacesButNotOfTheirNames(t *testing.T) {
 		denial opendenials.Denial
 		want   []string
 	}{
-		"another namespace": {request, []string{"Network policy denies calls from another namespace on 80/TCP (POST)" +
-			advice + " --from " + request.CallerKey() + " --to " + request.CallKey()}},
+		"another namespace": {request, []string{"Network policy denies calls from the namespace shop on 80/TCP (POST)" +
+			advice + " --from " + secret.Seal(request.CallerKey()) + " --to " + secret.Seal(request.CallKey()) + " --into policies"}},
 		"a node": {atServer(&history.End{Labels: []string{"reserved:remote-node"}}, 80), []string{"Network policy denies calls from a node on 80/TCP" +
-			advice + " --from remote-node --to bank/statefulset/ledger:80/TCP"}},
+			advice + " --from remote-node --to bank/statefulset/ledger:80/TCP --into policies"}},
 		"its own namespace":       {atServer(endOf("bank", "Deployment/web"), 80), nil},
 		"the internet":            {atServer(visitor, 80), nil},
 		"the client's own egress": {atClient, nil},

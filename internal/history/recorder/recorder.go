@@ -1,7 +1,9 @@
 package recorder
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -36,7 +38,7 @@ type Node interface {
 	Connections(report func(f *flow.Flow, open, direct bool)) error
 	// SelectedKeys returns the keys of the labels by which policies select.
 	SelectedKeys() map[string]bool
-	// Coverage returns all but Watched, Preceded and Problem.
+	// Coverage returns all but Watched, Preceded, Secret and Problem.
 	Coverage() history.Coverage
 	// Position stays the same while the kernel keeps its events and no agent reads them. It is empty if that
 	// is not known, or if connections leave no event meanwhile.
@@ -67,7 +69,7 @@ type Recorder struct {
 
 	mu       sync.Mutex
 	table    history.Table
-	coverage history.Coverage // only Preceded, and Watched in the order of recording
+	coverage history.Coverage // only Preceded, Secret, and Watched in the order of recording
 	until    time.Time        // where the next interval begins
 	lost     uint64           // since until
 	unsaved  bool             // there is a new row that passed
@@ -88,6 +90,7 @@ func New(node Node, days int, dir string, warnings *health.Registry, log *slog.L
 		loaded:   make(chan struct{}),
 		table:    history.Table{Limit: maxRows, Bytes: history.MemoryShare()},
 	}
+	r.coverage.Secret = history.Secret(rand.Text())
 	r.inbox.filled = make(chan struct{}, 1)
 	r.inbox.denied = make(chan struct{}, 1)
 	r.inbox.take()
@@ -106,6 +109,9 @@ func (r *Recorder) Denied() <-chan struct{} { return r.inbox.denied }
 
 // Loaded is closed once Rows no longer waits.
 func (r *Recorder) Loaded() <-chan struct{} { return r.loaded }
+
+// Secret returns that of the node's history. It does not change after Loaded.
+func (r *Recorder) Secret() history.Secret { return r.coverage.Secret }
 
 // Run records until ended is closed, which must follow the last event.
 func (r *Recorder) Run(ended <-chan struct{}) {
@@ -166,6 +172,7 @@ func (r *Recorder) load() {
 	if len(saved.Nodes) == 1 {
 		r.coverage.Watched = saved.Nodes[0].Watched
 		r.coverage.Preceded = saved.Nodes[0].Preceded
+		r.coverage.Secret = cmp.Or(saved.Nodes[0].Secret, r.coverage.Secret)
 	} else if r.StartedPods != nil {
 		r.coverage.Preceded = r.StartedPods()
 	}
@@ -311,6 +318,7 @@ func (r *Recorder) snapshot() *history.Record {
 	self := r.node.Coverage()
 	self.Watched = append(self.Watched, r.coverage.Watched...)
 	self.Preceded = r.coverage.Preceded
+	self.Secret = r.coverage.Secret
 	return &history.Record{Until: r.until, Nodes: []history.Coverage{self}, Set: r.table.Select(time.Time{}, "")}
 }
 
@@ -351,6 +359,7 @@ func (r *Recorder) History(ctx context.Context, since time.Time, namespace strin
 		record.Until = r.until
 		self.Watched = r.coverage.WatchedUntil(r.until)
 		self.Preceded = r.coverage.Preceded
+		self.Secret = r.coverage.Secret
 		r.mu.Unlock()
 	}
 

@@ -286,3 +286,15 @@ func TestOnlyThePodsBeforeTheFirstAgentPrecedeTheRecord(t *testing.T) {
 		}
 	})
 }
+
+func TestTheKeysOfEventsOutliveARestartAndDifferBetweenNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		first := start(t, node{}, 35, dir)
+		key := first.Secret().Seal("call-0123456789ab")
+		first.stop()
+
+		require.True(t, start(t, node{}, 35, dir).ask(false).Means(key, "call-0123456789ab"))
+		require.False(t, start(t, node{}, 35, t.TempDir()).ask(false).Means(key, "call-0123456789ab"))
+	})
+}

@@ -15,7 +15,7 @@ import (
 // PlanConfigured is Plan for the calls in the configuration of the workload. Tenants write that themselves, so only firm
 // calls within its namespace get rules unasked. to names further destinations: Services as NAMESPACE/NAME, and outside hosts.
 func (q Request) PlanConfigured(to []string) (Plan, error) {
-	known := newDirectory(nil, cmp.Or(q.Options.Namespace, "default"))
+	known := newDirectory(&history.Record{}, cmp.Or(q.Options.Namespace, "default"))
 	known.addMembers(q.Cluster)
 	client, err := known.find(q.For)
 	if err != nil {

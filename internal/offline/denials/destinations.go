@@ -27,10 +27,10 @@ type destination struct {
 // findDestination reads the key of a call, or DESTINATION[:PORT[/PROTOCOL]].
 func (p *planner) findDestination(known directory, text string) (d destination, err error) {
 	d.text = text
-	if strings.HasPrefix(text, history.KeyPrefix) && !strings.ContainsAny(text, "./:") {
+	if history.IsKey(text) {
 		d.calls = map[string]bool{}
 		for _, r := range p.Record.Rows() {
-			if r.Outcome != history.Allowed && r.CallKey() == text {
+			if r.Outcome != history.Allowed && p.Record.Means(text, r.CallKey()) {
 				d.calls[r.Connection()] = true
 			}
 		}

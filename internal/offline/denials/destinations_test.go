@@ -26,12 +26,14 @@ func TestToSelectsOnlyTheNamedCalls(t *testing.T) {
 	ledger := denied(pod("web"), podIn("bank", "ledger"), 5432)
 	q := requestFor(t, []string{webCallsNothing},
 		ledger, denied(pod("web"), pod("db"), 5432), denied(pod("web"), pod("db"), 22), denied(pod("web"), outside(), 443))
+	q.Record.Nodes = append(q.Record.Nodes, history.Coverage{Node: "n9", Secret: "of n9"})
 
 	for to, want := range map[string][]string{
 		"shop/db":                     {"shop/web shop/db 22/TCP [egress]", "shop/web shop/db 5432/TCP [egress]"},
 		"shop/deployment/db:5432/TCP": {"shop/web shop/db 5432/TCP [egress]"},
 		"shop/db:22,192.0.2.9":        {"shop/web 192.0.2.9 443/TCP [egress]", "shop/web shop/db 22/TCP [egress]"},
-		ledger.CallKey():              {"shop/web bank/ledger 5432/TCP [egress]"},
+		history.Secret("of n9").Seal(ledger.CallKey()): {"shop/web bank/ledger 5432/TCP [egress]"},
+		ledger.CallKey(): {"shop/web bank/ledger 5432/TCP [egress]"},
 	} {
 		q.To = strings.Split(to, ",")
 		plan, lines, _ := planned(t, q)

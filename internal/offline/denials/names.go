@@ -20,26 +20,23 @@ type workload = history.Workload
 // directory has the workloads of a record.
 type directory struct {
 	workloads        map[workload]bool
-	byCallerKey      map[string]workload // the clients that were not allowed
+	record           *history.Record
 	defaultNamespace string
 
 	place, advice string // for the error about a workload that it lacks
 }
 
-func newDirectory(rows []*history.Row, defaultNamespace string) directory {
+func newDirectory(record *history.Record, defaultNamespace string) directory {
 	d := directory{
 		workloads:        map[workload]bool{},
-		byCallerKey:      map[string]workload{},
+		record:           record,
 		defaultNamespace: defaultNamespace,
 		place:            "the record",
 		advice:           "weir flows history lists those that it has",
 	}
-	for _, r := range rows {
+	for _, r := range record.Rows() {
 		d.workloads[r.Client()] = true
 		d.workloads[r.Server()] = true
-		if r.Outcome != history.Allowed && r.From.Namespace() != "" {
-			d.byCallerKey[r.CallerKey()] = r.Client()
-		}
 	}
 	delete(d.workloads, workload{})
 	return d
@@ -142,7 +139,7 @@ func (d directory) findCallers(texts []string) (callers, error) {
 			c.blocks = append(c.blocks, netip.PrefixFrom(addr, addr.BitLen()))
 		} else if block, err := netip.ParsePrefix(text); err == nil {
 			c.blocks = append(c.blocks, block)
-		} else if w, isKey := d.byCallerKey[text]; isKey {
+		} else if w, isKey := d.findKey(text); isKey {
 			c.workloads[w] = true
 		} else if w, err := d.find(text); err == nil {
 			c.workloads[w] = true
@@ -151,6 +148,19 @@ func (d directory) findCallers(texts []string) (callers, error) {
 		}
 	}
 	return c, nil
+}
+
+// findKey returns the client that was not allowed, and has this CallerKey.
+func (d directory) findKey(text string) (workload, bool) {
+	if !history.IsKey(text) {
+		return workload{}, false
+	}
+	for _, r := range d.record.Rows() {
+		if r.Outcome != history.Allowed && r.From.Namespace() != "" && d.record.Means(text, r.CallerKey()) {
+			return r.Client(), true
+		}
+	}
+	return workload{}, false
 }
 
 // isNamedCaller takes another node for the world at the port of a public Service, because kube-proxy gives outside clients its address.

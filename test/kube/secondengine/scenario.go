@@ -188,15 +188,16 @@ func (s *scenario) commandOfEvent(t *testing.T, client Workload) string {
 	return command
 }
 
-// mendByOutput applies what the command of the Event prints.
+// mendByOutput applies what the command of the Event prints without its directory.
 func (s *scenario) mendByOutput(t *testing.T, client Workload) {
-	s.run(t, 0, s.commandOfEvent(t, client)+" >repair.yaml; cat repair.yaml; kubectl apply -f repair.yaml")
+	command := strings.TrimSuffix(s.commandOfEvent(t, client), " --into policies")
+	s.run(t, 0, command+" >repair.yaml; cat repair.yaml; kubectl apply -f repair.yaml")
 	s.awaitAnswers(t, client)
 }
 
 // mendInFiles lets the command of the Event change the user's files, as the README does.
 func (s *scenario) mendInFiles(t *testing.T, client Workload) {
-	s.run(t, 0, s.commandOfEvent(t, client)+" --into policies")
+	s.run(t, 0, s.commandOfEvent(t, client))
 	s.run(t, 0, readme(t, "check enforcement"))
 	s.run(t, 0, readme(t, "kubectl apply"))
 	s.awaitAnswers(t, client)
@@ -248,7 +249,7 @@ func (s *scenario) deleteChartPolicy(t *testing.T) {
 	assert.Contains(t, out, "is left over")
 
 	s.Deploy(t, late)
-	out = s.run(t, 0, s.commandOfEvent(t, late)+" --into policies")
+	out = s.run(t, 0, s.commandOfEvent(t, late))
 	assert.Regexp(t, `(?s)shop/far [^\n]*its rule moves.*added 4 rules`, out)
 
 	s.run(t, 0, readme(t, "kubectl apply"))

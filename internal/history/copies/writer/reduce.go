@@ -51,7 +51,7 @@ func reduceCoverage(node history.Coverage) history.Coverage {
 		sum.Lost = max(sum.Lost, 1)
 		watched = append([]history.Interval{sum}, watched[excess+1:]...)
 	}
-	return history.Coverage{Node: node.Node, Watched: watched, Preceded: node.Preceded, HidesClients: node.HidesClients}
+	return history.Coverage{Node: node.Node, Watched: watched, Preceded: node.Preceded, HidesClients: node.HidesClients, Secret: node.Secret}
 }
 
 // withoutVisitors takes the clients' addresses out of the rows of a public port. They are private, and each would cause a write.

@@ -67,15 +67,16 @@ func followNodes(ctx context.Context, m modules) error {
 }
 
 func (c Config) track(ctx context.Context, m modules) error {
-	report := func(context.Context, []opendenials.Denial) {}
-	if c.Events && c.Kubernetes != nil {
-		report = (&denialevents.Writer{Create: c.Kubernetes.CreateEvent, Log: m.Log}).Report
-	}
-
 	select {
 	case <-m.Recorder.Loaded():
-		m.Tracker.Run(ctx, report)
 	case <-ctx.Done():
+		return nil
 	}
+
+	report := func(context.Context, []opendenials.Denial) {}
+	if c.Events && c.Kubernetes != nil {
+		report = (&denialevents.Writer{Create: c.Kubernetes.CreateEvent, Secret: m.Recorder.Secret(), Log: m.Log}).Report
+	}
+	m.Tracker.Run(ctx, report)
 	return nil
 }
