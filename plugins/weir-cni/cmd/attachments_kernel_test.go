@@ -43,7 +43,6 @@ func TestN20GCOfOneNetworkLeavesTheOthersAlone(t *testing.T) {
 	}
 	all := "endpoint b1:eth0, endpoint old:eth0, endpoint r1:eth0, endpoint r2:eth0, lease b1:eth0, lease old:eth0, lease r1:eth0, lease r2:eth0"
 	require.NoError(t, gc(red, nil), "absent")
-	require.NoError(t, gc(red, &libcni.GCArgs{}), "libcni writes null for a nil list")
 	require.Equal(t, all, n.left())
 	for _, wrong := range []string{`,"cni.dev/valid-attachments":{}`, `,"cni.dev/attachments":"all"`, `,"cni.dev/valid-attachments":[{"containerID":"r1"}]`} {
 		c, err := parseConfig([]byte(`{"cniVersion":"1.1.0","name":"red"` + wrong + "}"))
@@ -56,7 +55,7 @@ func TestN20GCOfOneNetworkLeavesTheOthersAlone(t *testing.T) {
 	require.Equal(t, "endpoint b1:eth0, endpoint old:eth0, endpoint r1:eth0, lease b1:eth0, lease old:eth0, lease r1:eth0", n.left())
 	require.NoError(t, gc(red, &libcni.GCArgs{ValidAttachments: []types.GCAttachment{}}))
 	require.Equal(t, "endpoint b1:eth0, endpoint old:eth0, lease b1:eth0, lease old:eth0", n.left())
-	require.NoError(t, gc(blue, &libcni.GCArgs{ValidAttachments: []types.GCAttachment{}}))
+	require.NoError(t, gc(blue, &libcni.GCArgs{}), "libcni writes null for a nil list")
 	require.Equal(t, "endpoint old:eth0, lease old:eth0", n.left(), "a network that is not known is nobody's")
 }
 

@@ -1,7 +1,6 @@
 package cmd
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -56,7 +55,7 @@ func (c *NetConf) valid() (valid map[types.GCAttachment]bool, given bool, err er
 		name string
 		text json.RawMessage
 	}{{"cni.dev/valid-attachments", c.ValidAttachments}, {"cni.dev/attachments", c.Attachments}} {
-		if text := bytes.TrimSpace(f.text); len(text) == 0 || string(text) == "null" {
+		if len(f.text) == 0 { // null is no gap: libcni writes it for a runtime without pods
 			continue
 		}
 		var list []types.GCAttachment
