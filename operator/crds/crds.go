@@ -29,8 +29,8 @@ var Resource = schema.GroupVersionResource{Group: "apiextensions.k8s.io", Versio
 var files embed.FS
 
 // Ensure installs the CRDs of an API group that are missing or older, and waits until they are
-// established or the context ends. It leaves a CRD without a schema number as it is. A failure
-// with one CRD does not keep the others from being installed.
+// established or the context ends. A CRD without a schema number only gains the field of
+// addGeneration. A failure with one CRD does not keep the others from being installed.
 func Ensure(ctx context.Context, client dynamic.Interface, group string) error {
 	all, err := readAll()
 	errs := []error{err}
@@ -88,6 +88,8 @@ func ensure(ctx context.Context, crds dynamic.ResourceInterface, want *unstructu
 		options.FieldManager += "-" + want.GetLabels()[v1alpha1.SchemaLabel]
 	case err != nil:
 		return err
+	case have.GetLabels()[v1alpha1.SchemaLabel] == "":
+		return addGeneration(ctx, crds, have)
 	case !older(have, want):
 		return nil
 	default:

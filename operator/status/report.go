@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"reflect"
 	"strings"
 	"time"
 
@@ -25,6 +26,9 @@ const (
 	timeout    = time.Minute // of a list, and of the calls about one object
 	maxMessage = 1024        // bytes, the limit for an Event
 )
+
+// errPruned says that the CRD has dropped a field of a condition.
+var errPruned = errors.New("the CRD has no field for the generation of a condition")
 
 var events = schema.GroupVersionResource{Version: "v1", Resource: "events"}
 
@@ -78,7 +82,10 @@ func setCondition(ctx context.Context, client dynamic.ResourceInterface, o *unst
 	if err := unstructured.SetNestedField(o.Object, fields["conditions"], "status", "conditions"); err != nil {
 		return err
 	}
-	_, err = client.UpdateStatus(ctx, o, metav1.UpdateOptions{})
+	stored, err := client.UpdateStatus(ctx, o, metav1.UpdateOptions{})
+	if err == nil && !reflect.DeepEqual(stored.Object["status"], o.Object["status"]) {
+		return errPruned
+	}
 	return err
 }
 

@@ -3,6 +3,7 @@ package status
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"sync"
@@ -25,6 +26,9 @@ import (
 
 // resync is the time between two checks of an unchanged object. A check renews an expired Event.
 const resync = 10 * time.Minute
+
+// prunedRetries last about three minutes, in which the operator adds the missing field to a CRD of Cilium.
+const prunedRetries = 12
 
 type kind struct {
 	group, resource string
@@ -94,10 +98,11 @@ func (k kind) follow(ctx context.Context, client dynamic.Interface, log *slog.Lo
 			policy := o.(*unstructured.Unstructured).DeepCopy()
 			err = cmp.Or(k.deleteExpired(ctx, client, policy, func(d time.Duration) { queue.AddAfter(key, d) }), k.report(ctx, client, policy))
 		}
+		isPruned := errors.Is(err, errPruned)
 		switch {
-		case err == nil || apierrors.IsNotFound(err):
+		case err == nil, apierrors.IsNotFound(err), isPruned && queue.NumRequeues(key) >= prunedRetries:
 			queue.Forget(key)
-		case apierrors.IsConflict(err):
+		case apierrors.IsConflict(err), isPruned:
 			queue.AddRateLimited(key)
 		default:
 			log.Warn("cannot report on a policy", "object", key, "error", err)

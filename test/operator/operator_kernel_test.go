@@ -55,6 +55,7 @@ func TestTheOperator(t *testing.T) {
 	c.theWebhookRefusesMistakes()
 	c.documentedPoliciesAreAccepted()
 	c.onlyOlderCRDsAndCertificatesAreReplaced()
+	c.conditionsKeepTheirGenerationUnderCiliumsCRD()
 }
 
 func policy(name, rules string) string {
@@ -271,4 +272,19 @@ func (c *cluster) onlyOlderCRDsAndCertificatesAreReplaced() {
 	bundle, err := base64.StdEncoding.DecodeString(c.bundle())
 	require.NoError(c.t, err)
 	require.Positive(c.t, strings.Index(string(bundle), string(old)), "the old certificate follows a new one")
+}
+
+// The conditions of Cilium's policies lack observedGeneration, without which the operator takes Valid for outdated.
+func (c *cluster) conditionsKeepTheirGenerationUnderCiliumsCRD() {
+	const crd = crds + "ciliumnetworkpolicies.cilium.io"
+	c.stop()
+	c.must("PATCH", crd, `{metadata: {labels: {weir.net/schema: null}}, spec: {versions: [{name: v2, served: true, storage: true, subresources: {status: {}},
+		schema: {openAPIV3Schema: {type: object, properties: {spec: {type: object, x-kubernetes-preserve-unknown-fields: true},
+		status: {type: object, properties: {conditions: {type: array, items: {type: object, properties: {type: {type: string},
+		status: {type: string}, reason: {type: string}, message: {type: string}, lastTransitionTime: {type: string}}}}}}}}}}]}}`)
+	c.must("POST", policies, policy("migrated", "ingress: [{}]"))
+
+	c.restart()
+	c.await("GET", policies+"/migrated", "", `"observedGeneration":1,"reason":"Accepted"`)
+	require.NotContains(c.t, c.must("GET", crd, ""), "endpointSelector", "the rest of the schema stays")
 }
