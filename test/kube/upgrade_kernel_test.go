@@ -125,7 +125,8 @@ const nodePorts = `{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadat
   spec: {type: NodePort, selector: {role: echo}, ports: [{port: 7000, nodePort: 30070, protocol: UDP}]}}`
 
 // startOutsideClients lets the router call the node ports of each node: with short connections, datagrams and one long connection.
-// The clients know only the ports of the pods, so the router translates these.
+// The clients know only the ports of the pods, so the router translates these. Nothing there may call a node port itself:
+// Linux would give its socket in TIME_WAIT the answers for a translated connection from the same port.
 func (u upgradeTrial) startOutsideClients() {
 	u.Apply(nodePorts)
 	u.must(`kubectl wait --for=condition=Enforced --timeout=2m ciliumnetworkpolicy/public
@@ -136,7 +137,7 @@ func (u upgradeTrial) startOutsideClients() {
 	for _, n := range u.nodes {
 		addr := n.addrs[0]
 		u.eventually(fmt.Sprintf(`for name in web db echo; do nsenter --net=%s iptables -t nat -S KUBE-NODEPORTS | grep public-$name; done
-			nsenter --net=$OUTSIDE curl -fsS -m5 http://%s:30080`, n.netns, addr))
+			nsenter --net=$OUTSIDE curl -fsS -m5 http://%s:8000`, n.netns, addr))
 		args = append(args, "http "+addr+" 20", "udp "+addr+" 20", "session "+addr+" 5")
 	}
 
