@@ -3,6 +3,7 @@
 package kube
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -190,7 +191,7 @@ func (m *month) audit() {
 func (m *month) isolate() {
 	suggest := m.readmeCommand("policy suggest")
 	out := m.user(suggest)
-	assert.Regexp(m.t, `node port.*shop/coupons`, out)
+	assert.Contains(m.t, out, "to outside clients: shop/coupons 8080/TCP\n")
 
 	const group = "--group-namespaces env=preview"
 	assert.Contains(m.t, out, group)
@@ -357,31 +358,34 @@ func (m *month) checkIntruders(untried ...string) {
 	m.t.Logf("each intruder has tried %d ports", len(addresses)-1)
 }
 
-// callNodePorts shows what the suggestion has warned of. The pod of a later Service denies an outside client,
-// but takes it for a node once another node's kube-proxy has forwarded it.
-func (m *month) callNodePorts() {
-	call := func(address string) error {
-		_, err := m.try(fmt.Sprintf("POD=probe RES=$REPORTS nsenter --net=$OUTSIDE %s once,probe,%s", apiserver.Program("app"), address))
-		return err
+// callFromOutside calls a node port at node1, where the backend runs, and at a node whose kube-proxy forwards the call.
+func (m *month) callFromOutside(port int) (errs []error) {
+	for _, n := range []*node{m.nodes[0], m.nodes[2]} {
+		_, err := m.try(fmt.Sprintf("POD=probe RES=$REPORTS nsenter --net=$OUTSIDE %s once,probe,%s:%d", apiserver.Program("app"), n.addrs[0], port))
+		errs = append(errs, err)
 	}
-	own, other := m.nodes[0].addrs[0], m.nodes[2].addrs[0]
+	return errs
+}
 
-	assert.NoError(m.t, call(own+":30080"), "a Service that was public before should stay so")
-	assert.NoError(m.t, call(other+":30080"), "a Service that was public before should stay so")
+// callNodePorts shows that the pod of a later Service denies an outside client, whichever node that calls.
+func (m *month) callNodePorts() {
+	assert.NoError(m.t, errors.Join(m.callFromOutside(30080)...), "a Service that was public before should stay so")
 
 	m.expose(frontend{name: "shop/admin-direct", selector: release("admin"), ports: "80:8080:30081"})
-	assert.NoError(m.t, poll(time.Minute, func() error { return call(other + ":30081") }), "the rule for nodes should admit the client")
-	assert.Error(m.t, call(own+":30081"), "the pod's own node should know the client, and deny it")
+	for _, n := range []*node{m.nodes[0], m.nodes[2]} {
+		m.eventually(fmt.Sprintf("nsenter --net=%s iptables -t nat -S | grep 'admin-direct.*DNAT'", n.netns))
+	}
+	assert.NotContains(m.t, m.callFromOutside(30081), nil, "the rule for nodes should admit no outside client")
 }
 
 // isolateWiki repeats the first suggestion. It must close the new namespace, and give the intruders' denied calls no rule.
 func (m *month) isolateWiki() {
 	output := m.user(m.readmeCommand("policy suggest"))
-	assert.Regexp(m.t, `node port.*shop/admin-direct`, output)
 	assert.Contains(m.t, output, "to outside clients: shop/admin 8080/TCP, shop/coupons 8080/TCP\n")
 	m.followReadme("check enforcement", "kubectl apply")
 	m.awaitPolicies()
 
+	assert.NoError(m.t, errors.Join(m.callFromOutside(30081)...), "the later Service should be public now")
 	m.checkIntruders()
 	m.awaitAnswers(time.Now(), wikiClients...)
 }
