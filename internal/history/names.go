@@ -24,6 +24,9 @@ func (e *End) Is(entity string) bool { return slices.Contains(e.Labels, "reserve
 // IsUnidentified reports whether an end is a pod, of this cluster or a peer, whose labels the node did not know yet.
 func (e *End) IsUnidentified() bool { return e.Is(UnknownPod) || e.Is(UnknownPeerPod) }
 
+// FirstClientPort begins the range from which Linux takes the ports of clients.
+const FirstClientPort = 32768
+
 // IsUnknownPod reports whether the node did not know the labels of an end. That includes an end whose identity had no
 // labels.
 func (e *End) IsUnknownPod() bool {

@@ -29,16 +29,18 @@ func dropped(from *flow.End, fromPort uint16, to *flow.End, toPort uint16, flags
 	return f
 }
 
-func TestALateReplyIsNoDenial(t *testing.T) {
+func TestALateReplyIsNoCall(t *testing.T) {
 	isRecorded := func(f *flow.Flow) (found bool) {
 		synctest.Test(t, func(t *testing.T) {
 			r := start(t, node{}, 1, t.TempDir())
 			lookup := verdict(53)
 			lookup.Protocol = types.ProtoUDP
-			for _, f := range []*flow.Flow{lookup, verdict(5432), verdict(50051), f} {
+			radius := verdict(1812)
+			radius.Protocol = types.ProtoUDP
+			for _, f := range []*flow.Flow{lookup, radius, verdict(5432), verdict(50051), f} {
 				r.Observe(f)
 			}
-			found = len(r.Rows()) == 4
+			found = len(r.Rows()) == 5
 		})
 		return found
 	}
@@ -52,6 +54,16 @@ func TestALateReplyIsNoDenial(t *testing.T) {
 	assert.True(t, isRecorded(dropped(db, 53, web, 53, 0)), "peers that use one port")
 	assert.True(t, isRecorded(dropped(db, 53, web, 8125, 0)), "a server calls a port of its client")
 	assert.True(t, isRecorded(dropped(db, 2000, web, 51820, 0)), "a datagram to a high port")
+
+	passed := func(f *flow.Flow) *flow.Flow {
+		allowed := verdict(f.Destination.Port)
+		allowed.Source, allowed.Destination = f.Source, f.Destination
+		allowed.Protocol, allowed.TCPFlags = f.Protocol, f.TCPFlags
+		return allowed
+	}
+	assert.False(t, isRecorded(passed(dropped(db, 1812, web, 45678, 0))), "an answer that no policy has stopped")
+	assert.False(t, isRecorded(passed(dropped(db, 6379, pod("Deployment/next"), 46438, ack))), "a segment for a deleted client")
+	assert.True(t, isRecorded(passed(dropped(web, 41000, db, 50052, ack))), "a segment of a client that was adopted late")
 }
 
 func TestTheAnswerToAQueryFromBeforeTheRecordIsNoCall(t *testing.T) {

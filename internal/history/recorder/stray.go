@@ -6,9 +6,6 @@ import (
 	"github.com/weirnet/weir/pkg/types"
 )
 
-// firstClientPort begins the range from which Linux takes the ports of clients.
-const firstClientPort = 32768
-
 // continuesConnection reports whether the packet of a flow is a TCP segment that opens none.
 // Unlike flow.Midstream, it also holds for a SYN-ACK.
 func continuesConnection(f *flow.Flow) bool {
@@ -19,19 +16,19 @@ func continuesConnection(f *flow.Flow) bool {
 // isDNSAnswer reports whether a flow begins with the answer of a name server, as when a pod is adopted after its query.
 // Its row would suggest that the pod admits outside clients, because the answer comes from a cluster IP.
 func isDNSAnswer(f *flow.Flow) bool {
-	return f.Protocol == types.ProtoUDP && f.Source.Port == 53 && f.Destination.Port >= firstClientPort
+	return f.Protocol == types.ProtoUDP && f.Source.Port == 53 && f.Destination.Port >= history.FirstClientPort
 }
 
-// isLateReply reports whether a denied packet only answers a connection that has ended. Its row would have the server
+// isLateReply reports whether a packet only answers a connection that has ended. Its row would have the server
 // as its client, raise an alarm, and suggest a rule for a port that never comes again. It needs r.mu.
 func (r *Recorder) isLateReply(f *flow.Flow, row *history.Row) bool {
 	// A datagram does not show whether it answers, and a server may call its own client from its listening port.
-	toClientPort := row.Port >= firstClientPort
+	toClientPort := row.Port >= history.FirstClientPort
 	mayBeReply := continuesConnection(f) || (f.Protocol == types.ProtoUDP && toClientPort)
-	if row.Outcome != history.Denied || f.L7 != nil || !mayBeReply || f.Source.Port == row.Port {
+	if f.L7 != nil || !mayBeReply || f.Source.Port == row.Port {
 		return false
 	}
-	if r.table.HasPassed(row.Key) { // a new policy has cut it
+	if r.table.HasPassed(row.Key) { // it is a call, which a new policy may have cut
 		return false
 	}
 
@@ -42,5 +39,7 @@ func (r *Recorder) isLateReply(f *flow.Flow, row *history.Row) bool {
 	r.table.RestoreNames(&call)
 
 	// Another pod may have the client's address by now, and then no row has the call.
-	return r.table.HasPassed(call.Key) || (continuesConnection(f) && toClientPort)
+	// But a segment that passes between two high ports may be that of a client which was adopted late.
+	isOfServer := row.Outcome == history.Denied || f.Source.Port < history.FirstClientPort
+	return r.table.HasPassed(call.Key) || (continuesConnection(f) && toClientPort && isOfServer)
 }

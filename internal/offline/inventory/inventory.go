@@ -66,9 +66,8 @@ type owner struct {
 	isSingle bool   // it has one replica
 }
 
-// Read takes YAML documents, and ignores the kinds that it has no use for.
-func Read(text []byte) (*Inventory, error) {
-	inv := &Inventory{
+func newInventory() *Inventory {
+	return &Inventory{
 		owners:     map[name]owner{},
 		services:   map[string][]corev1.Service{},
 		pods:       map[string][]presentPod{},
@@ -79,7 +78,11 @@ func Read(text []byte) (*Inventory, error) {
 		configMaps: map[string]configured.ConfigMaps{},
 		grants:     map[string][]referenceGrant{},
 	}
+}
 
+// Read takes YAML documents, and ignores the kinds that it has no use for.
+func Read(text []byte) (*Inventory, error) {
+	inv := newInventory()
 	documents := yaml.NewYAMLToJSONDecoder(bytes.NewReader(text))
 	for {
 		var o object
@@ -283,4 +286,33 @@ func (inv *Inventory) hasExposedService(pod *history.End, port uint16) bool {
 
 func isExposed(s *corev1.Service) bool {
 	return s.Spec.Type == corev1.ServiceTypeNodePort || s.Spec.Type == corev1.ServiceTypeLoadBalancer || len(s.Spec.ExternalIPs) > 0
+}
+
+// MayMoveBetweenNodes reports whether a pod that is no DaemonSet's serves a port at the address of its node.
+func (inv *Inventory) MayMoveBetweenNodes(port uint16) bool {
+	if inv == nil {
+		return false
+	}
+
+	serves := func(at name, pod corev1.PodSpec) bool {
+		isAtNode := func(p corev1.ContainerPort) bool {
+			return p.HostPort == int32(port) || (pod.HostNetwork && p.ContainerPort == int32(port))
+		}
+		hasPort := func(c corev1.Container) bool { return slices.ContainsFunc(c.Ports, isAtNode) }
+		return !at.is("DaemonSet") && slices.ContainsFunc(owner{pod: pod}.containers(), hasPort)
+	}
+
+	for at, o := range inv.owners {
+		if serves(at, o.pod) {
+			return true
+		}
+	}
+	for namespace, pods := range inv.pods {
+		for i := range pods {
+			if serves(name{namespace, inv.workloadOf(namespace, &pods[i].Pod)}, pods[i].spec) {
+				return true
+			}
+		}
+	}
+	return false
 }

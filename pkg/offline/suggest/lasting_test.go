@@ -151,6 +151,17 @@ func TestAHostPortThatOnlyPodsUsedIsNotPublic(t *testing.T) {
 	assert.Empty(t, cut(t, r, call{from: entity("203.0.113.9", "world-ipv4"), to: agent, port: 8125}))
 }
 
+func TestACallToTheOwnNodeOpensOtherNodesOnlyIfItsServerMayMove(t *testing.T) {
+	web := app("shop/web")
+	for kind, mayMove := range map[string]bool{"DaemonSet": false, "Deployment": true} {
+		agent := strings.Replace(deployment("ops/statsd", "ports: [{containerPort: 8125, hostPort: 8125}]"), "Deployment", kind, 1)
+		r := suggestFor(t, clusterOf(t, deployment("shop/web", ""), agent), suggest.Options{}, call{from: web, to: ownNode, port: 8125})
+
+		assert.Empty(t, cut(t, r, call{from: web, to: ownNode, port: 8125}))
+		assert.Equal(t, mayMove, len(cut(t, r, call{from: web, to: node, port: 8125})) == 0, kind)
+	}
+}
+
 func TestTheClustersDNSAcceptsNodes(t *testing.T) {
 	for _, kind := range []string{"", "CiliumNetworkPolicy"} {
 		r := suggestFor(t, nil, suggest.Options{DNS: true, Kind: kind}, call{from: app("shop/web"), to: coreDNS, port: 53, proto: "UDP"})
