@@ -79,6 +79,9 @@ func (a *app) removeGone(o *offline, path string, pods *census.Census, record *h
 		warnings = append(warnings, policy.Placed()+" has rules for a workload that is gone, but cannot be edited; remove them by hand")
 	}
 	for _, policy := range removal.Deleted {
+		if !pods.HasNamespace(policy.Namespace) { // its policies went with it
+			continue
+		}
 		commands = append(commands, fmt.Sprintf("kubectl delete %s %s -n %s --ignore-not-found", strings.ToLower(policy.Kind), policy.Name, policy.Namespace))
 	}
 

@@ -71,6 +71,9 @@ func (c *Census) With(pods []*workload.Pod) *Census {
 	return more
 }
 
+// HasNamespace reports whether a namespace exists.
+func (c *Census) HasNamespace(namespace string) bool { return c.namespaces[namespace] }
+
 // IsObsolete reports whether the pods that a policy was written for are gone. A clusterwide policy may be meant for pods
 // that come later, so it always stays. So does a user's policy that denies or only isolates, unless its namespace is
 // deleted.
@@ -84,7 +87,7 @@ func (c *Census) IsObsolete(p *types.Policy) bool {
 		return false
 	}
 
-	// No policy can be applied in a deleted namespace, whatever the record has of its pods.
+	// No policy can be applied in a deleted namespace.
 	isOrphan := !c.namespaces[p.Resource.Namespace] && p.Order == nil
 	return isOrphan || c.isGone(p.Subject, p)
 }
@@ -121,7 +124,7 @@ func (c *Census) isGone(s labels.Selector, p *types.Policy) bool {
 		}
 	}
 
-	if !c.namespaces[namespace] && len(c.pods[namespace]) == 0 {
+	if !c.namespaces[namespace] { // whatever the record has of its pods, a new namespace of that name must not get their rights
 		return true
 	}
 	if naming == nil && isSuggested(p) { // its selectors are those of workloads, whatever their labels are called
