@@ -190,9 +190,23 @@ var adviceCases = []adviceCase{
 		followConfigured(s, "http://pg.data.svc.cluster.local:8080", "these calls are configured")
 		assert.True(s, s.allows(adviceWeb, advicePG, 8080))
 	}},
-	{"a configured outside host", []string{"--configured --for WORKLOAD --to HOST"}, func(s *adviceScene) {
+	{"a configured outside host", []string{"--configured --for WORKLOAD --to HOST --into DIR"}, func(s *adviceScene) {
 		followConfigured(s, "https://pay.weir-sample.net", "possible calls")
 		assert.True(s, s.allows(adviceWeb, reservedPeer("192.0.2.9", "world-ipv4", "pay.weir-sample.net"), 443))
+	}},
+	{"a closed backend", []string{"--configured --for CALLER --to SERVICE:PORT"}, func(s *adviceScene) {
+		s.saw(verdictsOf(adviceWeb, advicePG, 5432))
+		s.objects = released("shop/web", "ClusterIP", "") + released("data/pg", "ClusterIP", "") + monitorOfPG("ServiceMonitor", "endpoints: [{port: http}]")
+		c := s.parsed(s.advised(s.suggest("--live"), `monitor leads.* run (weir .* DIR)`, "CALLER", "shop/web", "SERVICE:PORT", "data/pg:80", "DIR", "policies"))
+		to, err := c.Flags().GetStringSlice("to")
+		require.NoError(s, err)
+
+		request := s.request(c.Flag("for").Value.String())
+		plan, err := request.PlanConfigured(to)
+		require.NoError(s, err)
+		s.keep(plan)
+		assert.True(s, s.allows(adviceWeb, advicePG, 8080))
+		assert.NotContains(s, s.suggest("--live"), "monitor leads")
 	}},
 	{"an invalid policy", []string{"weir policy lint "}, func(s *adviceScene) {
 		const invalid = `{"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"namespace": "shop", "name": "suggested-old"},
@@ -266,7 +280,7 @@ func followConfigured(s *adviceScene, address, warning string) {
 
 	output := s.suggest("--live")
 	call := s.advised(output, warning+`.*: (\S+ -> \S+)`)
-	command := s.advised(output, warning+`.* run (weir [^,:]*)`, "WORKLOAD", call[0], "HOST", call[2])
+	command := s.advised(output, warning+`.* run (weir [^,:]*)`, "WORKLOAD", call[0], "HOST", call[2], "DIR", "policies")
 	if !strings.HasPrefix(call[2], "shop/") && !slices.Contains(command, "--to") {
 		command = append(command, s.advised(output, `another namespace add (--to SERVICE)`, "SERVICE", call[2])...)
 	}
@@ -274,8 +288,10 @@ func followConfigured(s *adviceScene, address, warning string) {
 	c := s.parsed(command)
 	to, err := c.Flags().GetStringSlice("to")
 	require.NoError(s, err)
-	flags := deniedFlags{configured: c.Flag("configured").Changed, workload: c.Flag("for").Value.String(), to: to}
+	flags := deniedFlags{configured: c.Flag("configured").Changed, workload: c.Flag("for").Value.String(), to: to, into: c.Flag("into").Value.String()}
 	require.NoError(s, flags.check(c, c.Flag("live").Changed))
+
+	require.Equal(s, "policies", flags.into, "no policy is applied yet, so only the directory denies the call")
 
 	request := s.request(flags.workload)
 	plan, err := flags.plan(&request)

@@ -3,7 +3,6 @@ package cmd
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -11,13 +10,10 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/internal/recording"
+	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/staged"
-	"github.com/weirnet/weir/internal/offline/warnings"
 	"github.com/weirnet/weir/pkg/spell"
 )
-
-// briefWarningWidth is the length of a shortened warning where there is no terminal.
-const briefWarningWidth = 100
 
 func (a *app) checkEnforcement() *cobra.Command {
 	var query enforcementFlags
@@ -25,18 +21,19 @@ func (a *app) checkEnforcement() *cobra.Command {
 		Use:   "enforcement",
 		Short: "list the connections that enforcement, new policies or an uninstall would end",
 		Long: "The recorded and the open connections are judged by the policies in force, as if no pod were audited. " +
-			"With -f, the policies of a file count too, and replace those of the same name. Nothing is applied.\n\n" +
+			"With -f, the policies, workloads, routes and monitors of a file count too, and replace those of the same name. Nothing is applied.\n\n" +
 			"NAMESPACE is that of the pod whose policy decides. A connection is cut if that policy denies it, or for any other drop reason. " +
 			"It is reset if it must enter or leave the proxy, or needs a new lookup; its client can connect again at once. " +
 			"The effect unjudged comes with its reason. \"no longer allowed\" names what the files take away, recorded or not.\n\n" +
-			"Each kind of warning gets one line, and -o wide gives all details. Exit code 1 if enforcement would cut a connection.",
+			"Each kind of warning gets one line, and -o wide gives all details. " +
+			"Exit code 1 if enforcement would cut a connection, or if the call of a route, a monitor or a configured address lacks a rule.",
 		Annotations: map[string]string{moreFormats: "wide"},
 		Args:        exactArgs(0),
 		Example:     "  weir check enforcement -n shop --since 7d\n  weir check enforcement --live -f policies/shop.yaml   # before you apply it (needs a cluster)",
 		RunE:        func(c *cobra.Command, _ []string) error { return a.runCheckEnforcement(c, &query) },
 	}
 
-	c.Flags().StringArrayVarP(&query.files, "filename", "f", nil, "also judge by the policies in this `FILE` or directory; - is the standard input")
+	c.Flags().StringArrayVarP(&query.files, "filename", "f", nil, "also judge by the objects in this `FILE` or directory; - is the standard input")
 	c.Flags().BoolVar(&query.failOnRemoval, "fail-on-removal", false, "exit with code 1 if the files stop allowing anything, even if it was not recorded")
 	query.flags(c, "only what the policies of the pods in this `NAMESPACE` cause (default: all)")
 	query.addSettledFlag(c)
@@ -71,47 +68,13 @@ func (a *app) runCheckEnforcement(c *cobra.Command, q *enforcementFlags) error {
 		return err
 	}
 
-	err = a.show(outcome.Disruptions, func() error { return a.printDisruptions(outcome.Disruptions, outcome.Judged, q.Namespace) })
+	err = a.show(outcome.Disruptions, func() error { return a.printDisruptions(outcome.Result, q.Namespace) })
 	err = cmp.Or(err, outcome.Unasked, q.checkCoverage(outcome.Coverage))
 	err = cmp.Or(err, a.printRecordedCaveats(outcome, q))
 
 	removes := q.failOnRemoval && len(outcome.Withdrawn) > 0
-	if err == nil && (outcome.Cuts() || removes) {
+	if err == nil && (outcome.Cuts() || outcome.Fails() || removes) {
 		return errNo
-	}
-	return err
-}
-
-// printRecordedCaveats returns errNo if --require-settled is not met.
-func (a *app) printRecordedCaveats(recorded recording.Outcome, q *enforcementFlags) error {
-	out := a.stdout()
-	if a.format == "json" {
-		out = a.stderr()
-	}
-
-	for _, line := range recorded.Withdrawn {
-		_ = out.print("no longer allowed: " + line)
-	}
-
-	causes := recorded.ByKind.Causes()
-	isBrief := a.format == "table" && slices.ContainsFunc(causes, func(c warnings.Cause) bool { return c.Title != "" })
-	if isBrief {
-		for _, c := range causes {
-			out.warn(c.Brief(cmp.Or(out.width, briefWarningWidth) - len("warning: ")))
-		}
-	} else {
-		out.printCauses("warning: ", causes)
-	}
-
-	if a.format == "wide" {
-		_ = out.print(recorded.Coverage.Lines()...)
-	} else {
-		printCoverage(out, recorded.Coverage)
-	}
-
-	err := q.reportSettled(out, recorded.Settled, false)
-	if isBrief {
-		_ = out.answer("", nil, "-o wide explains each warning, and says what to do")
 	}
 	return err
 }
@@ -133,16 +96,21 @@ func countEffects(all []gen.Disruption) string {
 	return text
 }
 
-func (a *app) printDisruptions(all []gen.Disruption, judged int, namespace string) error {
+func (a *app) printDisruptions(r staged.Result, namespace string) error {
+	all := r.Disruptions
 	if len(all) == 0 {
-		scope := "and none of " + spell.Count(judged, "recorded one")
-		if judged == 0 {
+		span := history.FormatSpan(r.Coverage.Until.Sub(r.Coverage.From))
+		scope := fmt.Sprintf("and none of %s (%s)", spell.Count(r.Judged, "recorded one"), span)
+		if r.Judged == 0 {
 			scope = "but no recorded one was judged"
 		} else if a.stdout().isTerminal() {
-			scope = fmt.Sprintf("nor would a recorded one (%d judged)", judged)
+			scope = fmt.Sprintf("nor would a recorded one (%d judged in %s)", r.Judged, span)
 		}
 		if namespace != "" {
 			scope += ", by the policies of namespace " + printable(namespace)
+		}
+		if r.Fails() {
+			scope += "; but the check fails:"
 		}
 		return a.stdout().print("no open connection would be cut or reset, " + scope)
 	}

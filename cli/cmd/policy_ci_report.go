@@ -240,7 +240,7 @@ func (r ciReport) headline() string {
 	for _, s := range r.Steps {
 		if s.Result == ci.Failed || s.Result == ci.Error {
 			deciding = append(deciding, s.Name+" ("+summaryText(s)+")")
-		} else if r.Result == ci.Passed && s.Name == "diff" {
+		} else if r.Result == ci.Passed && (s.Name == "diff" || s.Name == ci.CallsStep) {
 			deciding = append(deciding, summaryText(s))
 		}
 	}
@@ -297,6 +297,9 @@ func (r ciReport) sarif(w io.Writer) error {
 	run := sarifRun("weir policy ci", remarks)
 	run.AddRule("validate").WithDescription("An object is not valid, or a part of the input is not read.")
 	run.AddRule("lint").WithDescription("A check of lint was left out.")
+	if slices.ContainsFunc(r.Steps, func(s ci.Step) bool { return s.Name == ci.CallsStep }) {
+		run.AddRule(ci.CallsStep).WithDescription("The change adds a route, a monitor or an address whose call the policies deny.")
+	}
 	run.AddRule("settings").WithDescription("The change edits the settings of this check.")
 	run.AddRule(ci.NotJudgedRule).WithDescription("A change may alter a verdict, and its effect is not known.")
 	run.AddRule("judged-alone").WithDescription("A change alters the policies of a chart, which was rendered under assumptions.")

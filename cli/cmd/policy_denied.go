@@ -27,6 +27,8 @@ type deniedFlags struct {
 	workload   string
 	callers    []string
 	into       string
+	files      []string
+	dismiss    bool
 }
 
 func (f *deniedFlags) add(c *cobra.Command) {
@@ -37,11 +39,13 @@ func (f *deniedFlags) add(c *cobra.Command) {
 	fl.StringVar(&f.workload, "for", "", "with --denied or --configured: the `WORKLOAD` that makes the calls, as [NAMESPACE/][KIND/]NAME")
 	fl.StringSliceVar(&f.callers, "from", nil, "with --denied: also allow the calls of this `CLIENT` to it: a workload, an address, world, remote-node or kube-apiserver")
 	fl.StringVar(&f.into, "into", "", "with --denied or --configured: add the rules to the policies in this `DIR` or file, instead of printing new policies")
+	fl.StringArrayVarP(&f.files, "filename", "f", nil, "with --configured: also read the objects of a release that is not applied yet from this `FILE` or directory")
+	fl.BoolVar(&f.dismiss, "dismiss", false, "with --denied or --configured: write deny rules for the calls of --to or --from, so that no list and no check names them again")
 }
 
 // given reports whether the command has any of these flags.
 func (f *deniedFlags) given() bool {
-	return f.chosen || f.configured || f.to != nil || f.workload != "" || f.callers != nil || f.into != ""
+	return f.chosen || f.configured || f.to != nil || f.workload != "" || f.callers != nil || f.into != "" || f.files != nil || f.dismiss
 }
 
 // mode returns the flag that chooses the calls.
@@ -59,7 +63,11 @@ func (f *deniedFlags) check(c *cobra.Command, isLive bool) error {
 	case f.configured && (!isLive || f.workload == ""):
 		return usageError{"--configured needs a cluster and a workload, as in --live --for shop/deploy/reviews"}
 	case !f.chosen && !f.configured:
-		return usageError{"--for, --from, --to and --into need --denied or --configured"}
+		return usageError{"--for, --from, --to, --into, --dismiss and -f need --denied or --configured"}
+	case f.files != nil && !f.configured:
+		return usageError{"a release that is not applied has no denied calls; give --configured with -f"}
+	case f.dismiss && f.to == nil && f.callers == nil:
+		return usageError{"a deny rule wins over every allow, so --dismiss needs the calls that you do not want; give --to or --from"}
 	case f.workload == "":
 		return usageError{"a denial may be an attack, so --denied needs the workload whose calls you want, as in --for shop/deploy/reviews"}
 	case f.into == "" && c.Flags().Changed("into"):
@@ -96,9 +104,10 @@ func (a *app) runDenied(c *cobra.Command, args []string, fromAgents bool, q *his
 			files.Paths = []string{f.into}
 		}
 	}
+	files.Paths = append(files.Paths, f.files...)
 
 	o.Namespace = q.Namespace
-	request := denials.Request{Options: o, For: f.workload, From: f.callers, To: f.to, Since: q.Since, ShortNames: a.format != "json"}
+	request := denials.Request{Options: o, For: f.workload, From: f.callers, To: f.to, Since: q.Since, Dismiss: f.dismiss, ShortNames: a.format != "json"}
 	if fromAgents && len(args) == 0 {
 		err = a.askForDenials(c.Context(), q, f, &request, files)
 	} else {
@@ -117,7 +126,7 @@ func (a *app) runDenied(c *cobra.Command, args []string, fromAgents bool, q *his
 		return err
 	}
 
-	result := deniedResult{plan: plan, configured: f.configured}
+	result := deniedResult{plan: plan, configured: f.configured, dismisses: f.dismiss, hasFiles: folder != nil}
 	if folder == nil {
 		result.policies, err = plan.Policies()
 	} else if err = folder.Repair(plan, request.Policies); err == nil {
@@ -131,14 +140,15 @@ func (a *app) runDenied(c *cobra.Command, args []string, fromAgents bool, q *his
 		result.plan.Notes = append(result.plan.Notes, p.Notes...)
 	}
 
-	if len(request.Record.Nodes) > 0 {
-		result.coverage = coverage.ShortLines()
+	if len(request.Record.Nodes) > 0 && !f.configured {
+		result.coverage = coverage.Caveats()
 	}
 	return a.printDenied(result, folder != nil)
 }
 
 func (f *deniedFlags) plan(request *denials.Request) (denials.Plan, error) {
-	if f.configured {
+	// --denied also dismisses a call that fails the check, although nobody has made it yet.
+	if f.configured || (f.dismiss && f.callers == nil && request.NamesConfiguredCalls()) {
 		return request.PlanConfigured(f.to)
 	}
 	return recording.PlanDenied(request)
@@ -149,7 +159,7 @@ func (a *app) askForDenials(ctx context.Context, q *historyQuery, f *deniedFlags
 	if err != nil {
 		return err
 	}
-	if f.configured {
+	if agents.Cluster != nil && (f.configured || f.dismiss) {
 		agents.Cluster = agents.Cluster.WithConfiguration()
 	}
 	return agents.FillRequest(ctx, request, files)
@@ -162,6 +172,8 @@ type deniedResult struct {
 	changes    []amend.Change
 	coverage   []string
 	configured bool // the calls were not denied yet
+	dismisses  bool
+	hasFiles   bool
 }
 
 func (a *app) printDenied(r deniedResult, intoFiles bool) error {
@@ -192,7 +204,7 @@ func (r deniedResult) asJSON() map[string]any {
 		policies = append(policies, p.Object.Value)
 	}
 
-	return map[string]any{
+	answer := map[string]any{
 		"allowed":  append([]denials.Allowed{}, r.plan.Allowed...),
 		"policies": policies,
 		"files":    append([]amend.Change{}, r.changes...),
@@ -200,6 +212,10 @@ func (r deniedResult) asJSON() map[string]any {
 		"notes":    append([]string{}, r.plan.Notes...),
 		"warnings": append([]string{}, r.plan.Warnings...),
 	}
+	if r.dismisses {
+		answer["dismissed"] = append([]denials.Allowed{}, r.plan.Dismissed...)
+	}
+	return answer
 }
 
 // commands returns those that delete the leftovers.
@@ -223,13 +239,12 @@ func (r deniedResult) describe(out, errOut stream) error {
 		return out.printCommands("review and apply the rules, see that no file has the leftover, and then run:", r.commands()...)
 	case len(r.plan.Leftovers) > 0:
 		return out.printCommands("no rule is needed; see that no file has the leftover, and open its pods again with:", r.commands()...)
-	case len(r.plan.Allowed) == 0:
+	case len(r.plan.Allowed)+len(r.plan.Dismissed) == 0:
 		return nil
-	case r.configured:
-		return out.answer("", nil, "review and apply the rules; addresses in code and in Secrets are not seen, so the workload may need more")
+	case r.configured || r.dismisses:
+		return out.answer("", nil, "review and apply the rules")
 	}
-	return out.answer("", nil, "review and apply the rules, let the workload run, and repeat this command until it adds nothing, "+
-		"because a denied call hides the calls behind it")
+	return out.answer("", nil, "review and apply the rules; a denied call may hide further ones")
 }
 
 // printResult lists the connections that the rules allow, the leftovers, and the changed files.
@@ -242,23 +257,27 @@ func (r deniedResult) printResult(out stream) error {
 		lines = append(lines, describeChange(c))
 	}
 
+	calls, verb := r.plan.Allowed, "allow"
+	if r.dismisses {
+		calls, verb = r.plan.Dismissed, "dismiss"
+	}
 	switch {
-	case len(r.plan.Allowed)+len(lines) == 0:
+	case len(calls)+len(lines) == 0:
 		return out.print(r.whyNothing())
-	case len(r.plan.Allowed) == 0:
+	case len(calls) == 0:
 		return out.print(lines...)
 	}
 
 	evidence := "denied"
-	if r.configured {
+	if calls[0].Place != "" {
 		evidence = "configured"
 	}
-	if out.isTerminal() && len(r.plan.Leftovers) == 0 {
-		_ = out.print("the rules allow " + spell.Count(len(r.plan.Allowed), evidence+" call")) // the table reports a failed write
+	if r.dismisses || (out.isTerminal() && len(r.plan.Leftovers) == 0) {
+		_ = out.print("the rules " + verb + " " + spell.Count(len(calls), evidence+" call")) // the table reports a failed write
 	}
 
 	var rows [][]string
-	for _, c := range r.plan.Allowed {
+	for _, c := range calls {
 		origin := cmp.Or(printable(c.Place), c.Last.Local().Format(time.DateTime))
 		if c.IsMoved {
 			origin = "no; its rule moves"
@@ -278,6 +297,10 @@ func (r deniedResult) printResult(out stream) error {
 func (r deniedResult) whyNothing() string {
 	since := r.plan.Since.Local().Format("2006-01-02 15:04")
 	switch {
+	case r.dismisses:
+		return fmt.Sprintf("nothing was dismissed for %s; that takes a call which neither an allow nor a deny rule matches", r.plan.Workload)
+	case r.configured && !r.hasFiles:
+		return fmt.Sprintf("nothing to add for %s under the applied policies; for those that are not applied yet, give --into", r.plan.Workload)
 	case r.configured:
 		return fmt.Sprintf("nothing to add for %s; addresses in code and in Secrets are not seen", r.plan.Workload)
 	case r.plan.AlreadyAllowed > 0 && r.plan.StillDenied == 0:

@@ -45,7 +45,7 @@ func TestTheDayAfterOfTheManual(t *testing.T) {
 		args := strings.Fields(strings.NewReplacer("--live", newApplication, "policies", filepath.Dir(policies)).Replace(found[1]))
 		code, out, errOut := runWeir(t, args...)
 		require.Equal(t, exitOK, code, errOut)
-		require.Regexp(t, `(?s)shop/wishlist +data/pg +5432/TCP +- +ingress .*added 1 rule to .*repeat this command`, out)
+		require.Regexp(t, `(?s)shop/wishlist +data/pg +5432/TCP +- +ingress .*added 1 rule to .*may hide further ones`, out)
 		require.Contains(t, errOut, "--from: ingress/ingress-nginx-controller, monitoring/prometheus")
 
 		amended, err := os.ReadFile(policies)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -158,7 +159,7 @@ func remarkOnFile(old types.Resource) string {
 	return ", and see that " + old.File + " no longer has it"
 }
 
-// effectLines say what a suggestion closes, and what stays open.
+// effectLines say what a suggestion closes, and what stays open. A later run leaves out what the first has said.
 func effectLines(p proposal.Proposal) (lines []string) {
 	if len(p.Retired) > 0 {
 		lines = append(lines, "a group replaces "+spell.Count(len(p.Retired), "policy")+" of single namespaces; in the cluster, those end with their namespaces")
@@ -167,7 +168,9 @@ func effectLines(p proposal.Proposal) (lines []string) {
 		lines = append(lines, "closes: "+closed)
 	}
 	for _, open := range p.Open {
-		lines = append(lines, "stays open: "+open)
+		if !p.HasGrown || !slices.Contains(p.Standing, open) {
+			lines = append(lines, "stays open: "+open)
+		}
 	}
 	return lines
 }

@@ -108,10 +108,26 @@ func TestOnlyTheRulesOfGoneWorkloadsAreRemoved(t *testing.T) {
 	require.Equal(t, exitOK, code, errOut)
 	require.Equal(t, after, filesIn(t, dir))
 	require.Contains(t, out, "gone: pr-101/*\ngone: shop/app=legacy\n")
-	require.Contains(t, out, "kubectl delete networkpolicy deny -n pr-101 --ignore-not-found\nkubectl delete networkpolicy legacy -n shop")
+	require.Contains(t, out, "also run:\nkubectl delete networkpolicy legacy -n shop")
+	require.NotContains(t, out, "-n pr-101", "its policies went with the namespace")
 
 	_, out, _ = removeGoneFrom(t, dir, "")
 	require.Contains(t, out, "nothing was removed")
+}
+
+func TestADeletedNamespaceLosesItsRightsAlthoughTheRecordHasItsCalls(t *testing.T) {
+	before, after := markedVersions(policyText("NetworkPolicy", "shop", "db", `  podSelector: {matchLabels: {app: db}}
+  ingress:
+    - from: [{podSelector: {}}]
+«    - from: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: legacy}}}]
+»`))
+	dir := repositoryOf(t, map[string]string{"db.yaml": before})
+	record := savedRecord(t, recordOf(verdictsOf(sceneApp("legacy/exporter"), shopDB, 5432)))
+
+	code, out, errOut := runWeir(t, "policy", "unused", dir, "--replay", record, "--remove", "--kubeconfig", clusterWithIdleWorker(t, ""))
+	require.Equal(t, exitOK, code, errOut)
+	require.Contains(t, out, "gone: legacy/*")
+	require.Equal(t, map[string]string{"db.yaml": after}, filesIn(t, dir))
 }
 
 func TestAGoneRuleInATemplateIsNamedAndStays(t *testing.T) {

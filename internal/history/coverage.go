@@ -230,6 +230,11 @@ func (s Summary) ShortLines() []string {
 	return lines
 }
 
+// Caveats is ShortLines without the sentence about the time. Most records have none.
+func (s Summary) Caveats() []string {
+	return s.ShortLines()[min(s.Nodes, 1):]
+}
+
 // FormatSpan rounds a duration down to a unit for people.
 func FormatSpan(d time.Duration) string {
 	switch {

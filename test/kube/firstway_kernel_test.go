@@ -56,7 +56,7 @@ func TestChainedFirstWay(t *testing.T) {
 	// A second suggestion from a record that lacks most calls takes no rule away.
 	w.t.Log(w.must(w.atHome("weir policy suggest --live --shared --output-dir policies --since 2s")))
 	listed, _ = w.try(w.readmeScript("check enforcement")) // its exit code is about the record
-	assert.Contains(t, listed, "the record of")
+	assert.Regexp(t, `no open connection would be cut|NAMESPACE +AT`, listed)
 	assert.NotContains(t, listed, "no longer allowed")
 
 	w.changeEverything()

@@ -121,6 +121,20 @@ func (m *month) followReadme(commands ...string) {
 	}
 }
 
+// checkAndApply applies the files once they pass the check. If that fails for calls that are only configured, as those
+// of an idle workload are, it first runs the commands that the check gives.
+func (m *month) checkAndApply() {
+	m.t.Helper()
+	if out, err := m.userTries(m.readmeCommand("check enforcement")); err != nil {
+		assert.Contains(m.t, out, "configured calls would be denied")
+		for _, command := range regexp.MustCompile(`(?m)^weir policy suggest --live --configured .*`).FindAllString(out, -1) {
+			m.user(command)
+		}
+		m.followReadme("check enforcement")
+	}
+	m.followReadme("kubectl apply")
+}
+
 // settle waits until all rollouts are complete, and the former pods are gone.
 func (m *month) settle() {
 	m.must(`for namespace in $(kubectl get deployments,statefulsets,daemonsets -A --no-headers | awk '{ print $1 }' | sort -u); do
@@ -198,7 +212,7 @@ func (m *month) isolate() {
 	m.user(suggest + " " + group)
 	m.note("%s\n", m.must(m.atHome("tail -n +1 $(find policies -type f)")))
 
-	m.followReadme("check enforcement", "kubectl apply")
+	m.checkAndApply()
 	m.user(strings.Replace(m.readmeCommand("chained.enforceNamespaces"), "{default}", "{shop}", 1))
 	m.followReadme("rollout status", "chained.mode=enforce", "rollout status")
 	m.awaitAnswers(time.Now(), slices.Concat(platform, applications)...)
@@ -283,7 +297,7 @@ func (m *month) mendByEvents(done map[string]bool) {
 	}
 
 	if len(done) > before {
-		m.followReadme("check enforcement", "kubectl apply")
+		m.checkAndApply()
 	}
 }
 
@@ -382,7 +396,7 @@ func (m *month) callNodePorts() {
 func (m *month) isolateWiki() {
 	output := m.user(m.readmeCommand("policy suggest"))
 	assert.Contains(m.t, output, "to outside clients: shop/admin 8080/TCP, shop/coupons 8080/TCP\n")
-	m.followReadme("check enforcement", "kubectl apply")
+	m.checkAndApply()
 	m.awaitPolicies()
 
 	assert.NoError(m.t, errors.Join(m.callFromOutside(30081)...), "the later Service should be public now")
@@ -411,7 +425,7 @@ func (m *month) tightenDatabase() {
 
 	m.user("weir policy suggest --live -n db --replace --output-dir policies")
 	m.note("%s\n", m.must(m.atHome("tail -n +1 policies/db/*")))
-	m.followReadme("check enforcement", "kubectl apply")
+	m.checkAndApply()
 	m.awaitPolicies()
 
 	m.start(workload{name: "db/stray", kind: "Pod", node: 1, labels: "app=stray", tasks: "serve,,:8080"})

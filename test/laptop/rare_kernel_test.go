@@ -23,6 +23,7 @@ func TestPoliciesServeWhatTheRecordLacks(t *testing.T) {
 
 	t.Run("the next preview works at once, and a deleted one breaks nothing", s.previewsShareRules)
 	t.Run("a worker that has never run gets the rules of its configuration", s.configuredCallsGetRules)
+	t.Run("a release fails the check until its call is allowed or dismissed", s.releaseIsJudged)
 }
 
 func (s *enforced) preview(t *testing.T, namespace string) *lab.AttachedPod {
@@ -84,7 +85,7 @@ func (s *enforced) configuredCallsGetRules(t *testing.T) {
 
 	warned := []string{`have not run .*shop/worker`, `-> shop/queue 80 \(env QUEUE_HOST\), .* -> vault/db 5432`, `possible .* pay.example.test 80`}
 	all := s.run(t, 0, suggestFiles+" --default-deny -n shop", warned...)
-	all += s.run(t, 0, "weir check enforcement --live -f policies -o wide", warned...)
+	all += s.run(t, 1, "weir check enforcement --live -f policies -o wide", warned...)
 
 	const configured = "weir policy suggest --live --configured --for shop/deploy/worker --into policies"
 	all += s.run(t, 0, configured, "unless you give --to vault/db", "unless you give --to pay.example.test")
@@ -102,4 +103,20 @@ func (s *enforced) configuredCallsGetRules(t *testing.T) {
 	assert.True(t, s.reaches(worker, s.db.Addresses[0]))
 	assert.True(t, s.reaches(worker, s.lookUp(t, worker, "pay.example.test")))
 	assert.False(t, s.reaches(worker, s.resolver.Addresses[0]))
+}
+
+const releaseOfMailer = `{apiVersion: apps/v1, kind: Deployment, metadata: {name: mailer, namespace: shop}, spec: {selector: {matchLabels: {app: mailer}},
+  template: {metadata: {labels: {app: mailer}}, spec: {containers: [{name: c, image: c,
+    env: [{name: QUEUE_HOST, value: queue}, {name: DB_URL, value: "postgres://db.vault/a"}]}]}}}}`
+
+func (s *enforced) releaseIsJudged(t *testing.T) {
+	const check = "weir check enforcement --live -f release.yaml -f policies"
+	const mend = "weir policy suggest --live --configured --for shop/deployment/mailer -f release.yaml --into policies"
+	s.run(t, 0, "cat >release.yaml <<'END'\n"+releaseOfMailer+"\nEND")
+
+	s.run(t, 1, check, "would be denied: shop/mailer -> shop/queue 80", "--for shop/deployment/mailer --to shop/queue,vault/db -f release.yaml --into policies")
+	s.run(t, 0, mend, "unless you give --to vault/db")
+	s.run(t, 1, check, "would be denied: shop/mailer -> vault/db 5432")
+	s.run(t, 0, mend+" --dismiss --to vault/db", "the rules dismiss 1 configured call")
+	s.run(t, 0, check)
 }

@@ -9,6 +9,7 @@
 //	test      Does HEAD meet its PolicyTests?
 //	diff      Which verdicts differ between BASE and HEAD, and which changes could not be compared?
 //	replay    Does HEAD cut a recorded connection? Only with Rules.Replay.
+//	calls     Does the change add a route or a configured call that the policies deny? Only if it does.
 //	others    validate, lint and diff for the other environments that the change touches, if there are any.
 //	settings  Does the change weaken .weir.yaml? Only if it edits that file.
 //

@@ -57,6 +57,11 @@ func Run(ctx context.Context, sides *workspace.Pair, rules Rules) Report {
 	}
 
 	steps := r.runSteps(ctx, r.plan())
+	if r.base != nil {
+		if calls := r.runStep(ctx, plannedStep{CallsStep, r.calls}); calls.Result != Passed || len(calls.Remarks) > 0 {
+			steps = append(steps, calls)
+		}
+	}
 	if r.others != nil {
 		steps = append(steps, *r.others)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/weirnet/weir/api/v1/gen"
@@ -13,6 +14,7 @@ import (
 	"github.com/weirnet/weir/internal/offline/staged"
 	"github.com/weirnet/weir/internal/offline/warnings"
 	"github.com/weirnet/weir/pkg/offline/suggest"
+	"github.com/weirnet/weir/pkg/policy/types"
 )
 
 // errPoliciesInForce means that a policy of the cluster has an effect that the check cannot tell.
@@ -31,7 +33,8 @@ type Check struct {
 type Outcome struct {
 	staged.Result // its Disruptions begin with those that the agents list
 	Settled       settled.Report
-	Unasked       error // names the nodes that did not answer; it fails the check, but the rest is still worth showing
+	PolicyFiles   []string // those of the given files that have policies
+	Unasked       error    // names the nodes that did not answer; it fails the check, but the rest is still worth showing
 }
 
 // Cuts reports whether a connection would be cut.
@@ -104,7 +107,19 @@ func (c Check) judgeRecorded(ctx context.Context, s survey) (Outcome, error) {
 		result.ByKind = append(result.ByKind, warnings.Of(warnings.Unread, err.Error())...)
 	}
 	result.Warnings = result.ByKind.Lines()
-	return Outcome{Result: result, Settled: report}, nil
+	return Outcome{Result: result, Settled: report, PolicyFiles: filesOnlyOf(check.Staged.Policies, check.InForce.Policies)}, nil
+}
+
+// filesOnlyOf returns the files of some policies that none of the others comes from.
+func filesOnlyOf(policies, others []*types.Policy) []string {
+	files := map[string]bool{}
+	for _, p := range policies {
+		files[p.Resource.File] = true
+	}
+	for _, p := range others {
+		delete(files, p.Resource.File)
+	}
+	return slices.Collect(maps.Keys(files))
 }
 
 // readPolicies returns a check that lacks only its record.
@@ -132,13 +147,21 @@ func (c Check) readPolicies(ctx context.Context, s survey) (check staged.Check, 
 		return check, err
 	}
 
-	if check.InForce, err = readApplied(options); err != nil {
+	today, err := readApplied(options)
+	if err != nil {
 		return check, errors.Join(errPoliciesInForce, err)
 	}
-	check.Staged = check.InForce
-	if c.Files.Paths != nil {
-		check.Staged, err = readApplied(options, c.Files.Paths...)
+	check.InForce, check.Staged = today.policies, today.policies
+	if c.Files.Paths == nil {
+		return check, nil
 	}
+
+	after, err := readApplied(options, c.Files.Paths...)
+	if err != nil {
+		return check, err
+	}
+	check.Staged, check.HasFiles = after.policies, true
+	check.Release, err = after.release(check.Cluster)
 	return check, err
 }
 

@@ -56,7 +56,16 @@ func (a Agents) FillRequest(ctx context.Context, request *denials.Request, files
 	}
 
 	request.Complete = true
-	return fillPolicies(request, options, files.Paths...)
+	after, err := readApplied(options, files.Paths...)
+	if err != nil {
+		return err
+	}
+	after.fill(request)
+
+	if a.Cluster != nil && a.Cluster.Options.Configuration {
+		request.Cluster, err = after.release(request.Cluster)
+	}
+	return err
 }
 
 // inventoryOf lists further kinds only for configured calls.
@@ -90,7 +99,7 @@ func (f File) FillRequest(request *denials.Request, files PolicyFiles) error {
 // PlanDenied finds the rules for a filled request, and limits the coverage of its record to the time of the plan.
 func PlanDenied(request *denials.Request) (denials.Plan, error) {
 	plan, err := request.Plan()
-	if len(plan.Allowed)+len(plan.Leftovers) == 0 { // the missing node may have the denials, or the whole workload
+	if len(plan.Allowed)+len(plan.Dismissed)+len(plan.Leftovers) == 0 { // the missing node may have the denials, or the whole workload
 		if missing := missingNode(request.Record); missing != nil {
 			err = errors.Join(err, fmt.Errorf("no rule to add was found, but %w", missing))
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/weirnet/weir/cli/internal/workspace"
 	"github.com/weirnet/weir/internal/allowall"
 	"github.com/weirnet/weir/internal/offline/denials"
+	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/hubble/transport"
 	"github.com/weirnet/weir/pkg/offline/simulate"
@@ -71,22 +72,50 @@ func (a Agents) readOptions(config *gen.Config, files PolicyFiles) (workspace.Op
 
 const calicoDoesNotCount = "Calico's own policies are not judged here, because Weir does not enforce them; Calico may deny more"
 
-// readApplied returns the cluster of the options as it is after the files are applied.
-func readApplied(options workspace.Options, files ...string) (simulate.Sketch, error) {
-	var request denials.Request
-	err := fillPolicies(&request, options, files...)
-	return request.Policies, err
+// fillPolicies gives a request the policies of readApplied.
+func fillPolicies(request *denials.Request, options workspace.Options, files ...string) error {
+	after, err := readApplied(options, files...)
+	if err == nil {
+		after.fill(request)
+	}
+	return err
 }
 
-// fillPolicies gives a request the result of readApplied, and the same policies as they are written, with their annotations.
-func fillPolicies(request *denials.Request, options workspace.Options, files ...string) error {
+// applied is the cluster of some options as it is after files are applied.
+type applied struct {
+	policies simulate.Sketch
+	written  []k8s.Object // the same policies, with their annotations
+	side     *workspace.Side
+}
+
+// fill gives a request the policies.
+func (a applied) fill(request *denials.Request) {
+	request.Policies = a.policies
+	request.Options.Layout.Existing = a.written
+}
+
+// release returns an inventory with the workloads, routes and monitors of the files. cluster may be nil.
+func (a applied) release(cluster *inventory.Inventory) (*inventory.Inventory, error) {
+	documents, err := a.side.Documents()
+	if err != nil {
+		return nil, err
+	}
+
+	release, unread := cluster.With(documents)
+	if unread != nil {
+		a.side.Warn(source.Problem{Warning: true, Text: "the calls of these objects are not judged: " + unread.Error()})
+	}
+	return release, nil
+}
+
+func readApplied(options workspace.Options, files ...string) (applied, error) {
 	side, err := workspace.Open(options, files...)
 	if err != nil {
-		return err
+		return applied{}, err
 	}
 	f, err := side.ReadComplete()
 	if err != nil {
-		return err
+		return applied{}, err
 	}
 
 	enforced := f.WithoutCalico()
@@ -98,9 +127,8 @@ func fillPolicies(request *denials.Request, options workspace.Options, files ...
 	sketch := enforced.Sketch
 	sketch.Policies = slices.DeleteFunc(allowall.Without(sketch.Policies), func(p *policytypes.Policy) bool { return !p.Expires.IsZero() })
 
-	request.Policies = sketch
-	request.Options.Layout.Existing = slices.DeleteFunc(f.Policies(), func(o k8s.Object) bool { return allowall.Is(o.Resource) })
-	return nil
+	written := slices.DeleteFunc(f.Policies(), func(o k8s.Object) bool { return allowall.Is(o.Resource) })
+	return applied{sketch, written, side}, nil
 }
 
 // clusterInForce reads the objects of a cluster, and also returns their text.

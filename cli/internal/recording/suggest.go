@@ -128,7 +128,7 @@ func (in *Recording) afterApplying(r suggest.Result, o suggest.Options) simulate
 	after := simulate.Sketch{Cluster: "default"}
 
 	isReplaced := map[string]bool{}
-	for _, former := range r.Proposal.Superseded {
+	for _, former := range slices.Concat(r.Proposal.Superseded, r.Proposal.Retired) {
 		isReplaced[former.ID()] = true
 	}
 	for _, object := range slices.Concat(r.Objects, o.Layout.Existing, in.Cluster.Policies()) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 
@@ -95,7 +96,8 @@ func (f *Folder) holders(inForce simulate.Sketch) (all []*holder) {
 
 		policies, err := k8s.Translate(p.deployed[0], k8s.Options{ClusterName: inForce.Cluster})
 		isNamespaced := p.written.Kind == k8s.KindNetworkPolicy || p.written.Kind == api.KindNamespaced
-		if (isNamespaced || nsgroup.OfAll(policies) != nil) && err == nil && len(policies) == 1 && p.spec() != nil {
+		isDismissal := strings.HasPrefix(p.written.Name, denials.DismissalPrefix)
+		if !isDismissal && (isNamespaced || nsgroup.OfAll(policies) != nil) && err == nil && len(policies) == 1 && p.spec() != nil {
 			all = append(all, &holder{p, policies[0]})
 		}
 	}
@@ -172,9 +174,13 @@ func (f *Folder) addPolicies(additions []denials.Addition, holders []*holder, in
 
 	for _, group := range denials.ByPolicy(additions) {
 		a := group[0]
-		name := proposal.Prefix + a.Name
+		prefix := proposal.Prefix
+		if a.Denies {
+			prefix = denials.DismissalPrefix
+		}
+		name := prefix + a.Name
 		for n := 2; taken[path.Join(a.PolicyNamed(name))]; n++ {
-			name = fmt.Sprintf("%s%s-%d", proposal.Prefix, a.Name, n)
+			name = fmt.Sprintf("%s%s-%d", prefix, a.Name, n)
 		}
 		taken[path.Join(a.PolicyNamed(name))] = true
 

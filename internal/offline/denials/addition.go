@@ -28,6 +28,7 @@ type Addition struct {
 	Target    placement.Target
 	// Isolates says that it allows nothing, but turns on default deny. All additions of its kind for its pods then make one new policy.
 	Isolates bool
+	Denies   bool // it is a deny rule, which gets a new policy
 
 	cilium, plain rule // plain is nil if a NetworkPolicy cannot say it
 	selector      metav1.LabelSelector
@@ -53,6 +54,19 @@ func (a Addition) PolicyNamed(name string) (namespace, whole string) {
 	return a.Namespace, name
 }
 
+// section returns the field of a policy that holds rules like this one.
+func (a Addition) section(direction types.Direction) string {
+	if a.Denies {
+		return direction.String() + "Deny"
+	}
+	return direction.String()
+}
+
+func (a Addition) isForAllNodes() bool {
+	entities, _ := a.cilium["toEntities"].([]any)
+	return slices.Contains(entities, any(labels.NameRemoteNode))
+}
+
 func (a Addition) hasRequests() bool {
 	ports := holderOfPorts(a.cilium)
 	return ports["rules"] != nil || ports["serverNames"] != nil
@@ -66,12 +80,16 @@ func objectName(workload string) string {
 
 // rulesFor returns the rules that allow a row in one direction. They still lack their targets.
 func (p *planner) rulesFor(row *history.Row, direction types.Direction) ([]Addition, error) {
+	return p.rulesIn(p.namespacePolicyFor(row, direction), row, direction)
+}
+
+// rulesIn is rulesFor for the policy of a namespace. If that is nil, the rules name workloads.
+func (p *planner) rulesIn(holder *types.Policy, row *history.Row, direction types.Direction) ([]Addition, error) {
 	c := &traffic.Connection{Row: *row}
 	if p.callers.includeAsWorld(row) && !row.From.Forwarded { // a client without an address stands for all
 		c.From = &history.End{Labels: row.From.Labels, Forwarded: true, Anonymous: true}
 	}
 
-	holder := p.namespacePolicyFor(row, direction)
 	name, forms, err := p.formsOf(c, direction, holder)
 	if err != nil {
 		return nil, err
@@ -161,6 +179,8 @@ func (p *planner) additionFor(c *traffic.Connection, direction types.Direction, 
 // originOf says why a connection gets a rule.
 func (p *planner) originOf(c *traffic.Connection) string {
 	switch {
+	case p.Dismiss:
+		return "dismissed"
 	case p.moved[c.Key]:
 		return "kept from a deleted NetworkPolicy"
 	case p.isLearning:
@@ -213,7 +233,7 @@ func (a Addition) sharesPolicy(other Addition) bool {
 	return a.subject.Key() == other.subject.Key() && a.Target.Key() == other.Target.Key()
 }
 
-// NeedsNewPolicy reports whether it belongs into the policy by which one of all additions isolates its pods.
+// NeedsNewPolicy reports whether it denies, or belongs into the policy by which one of all additions isolates its pods.
 func (a Addition) NeedsNewPolicy(all []Addition) bool {
-	return slices.ContainsFunc(all, func(o Addition) bool { return o.Isolates && o.sharesPolicy(a) })
+	return a.Denies || slices.ContainsFunc(all, func(o Addition) bool { return o.Isolates && o.sharesPolicy(a) })
 }

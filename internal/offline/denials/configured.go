@@ -12,8 +12,9 @@ import (
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
-// PlanConfigured is Plan for the calls in the configuration of the workload. Tenants write that themselves, so only firm
+// PlanConfigured is Plan for the calls in the configuration of the workload, and in the routes that it serves. Tenants write that themselves, so only firm
 // calls within its namespace get rules unasked. to names further destinations: Services as NAMESPACE/NAME, and outside hosts.
+// With its port, a destination may also be that of a route or a monitor whose client is not known.
 func (q Request) PlanConfigured(to []string) (Plan, error) {
 	known := newDirectory(&history.Record{}, cmp.Or(q.Options.Namespace, "default"))
 	known.addMembers(q.Cluster)
@@ -22,9 +23,9 @@ func (q Request) PlanConfigured(to []string) (Plan, error) {
 		return Plan{}, fmt.Errorf("--for: %w", err)
 	}
 
-	own := slices.DeleteFunc(q.Cluster.ConfiguredCalls(), func(c inventory.Call) bool { return c.Client != client })
+	own := q.Cluster.CallsOf(client, q.Cluster.Connections(q.Record), to)
 	for _, destination := range to {
-		if !slices.ContainsFunc(own, func(c inventory.Call) bool { return c.Destination() == destination }) {
+		if !slices.ContainsFunc(own, func(c inventory.Call) bool { return c.IsNamed(destination) }) {
 			return Plan{}, fmt.Errorf("--to: the configuration of %s does not name %q; leave out --to for a list of its denied calls", client, destination)
 		}
 	}
@@ -61,17 +62,35 @@ func (q Request) PlanConfigured(to []string) (Plan, error) {
 	return p.completeWithoutLeftovers(slices.DeleteFunc(judged, func(d denial) bool { return !p.mayAllow(d, to) }), nil)
 }
 
+// NamesConfiguredCalls reports whether To has destinations, and each is that of a call which PlanConfigured knows.
+func (q Request) NamesConfiguredCalls() bool {
+	known := newDirectory(nil, cmp.Or(q.Options.Namespace, "default"))
+	known.addMembers(q.Cluster)
+	client, err := known.find(q.For)
+	if err != nil || len(q.To) == 0 {
+		return false
+	}
+
+	own := q.Cluster.CallsOf(client, q.Cluster.Connections(q.Record), q.To)
+	return !slices.ContainsFunc(q.To, func(destination string) bool {
+		return !slices.ContainsFunc(own, func(c inventory.Call) bool { return c.IsNamed(destination) })
+	})
+}
+
 // mayAllow warns of a denied call that gets no rule.
 func (p *planner) mayAllow(d denial, to []string) bool {
 	call := p.configured[d.Key]
 	isLocal := strings.HasPrefix(call.Service, p.workload.Namespace+"/")
+	isNamed := slices.ContainsFunc(to, call.IsNamed)
 
 	switch {
+	case p.Dismiss:
+		return isNamed
 	case !p.lacksRule(d) && !d.verdict.NeedsName:
 		return true
 	case call.Host != "" && call.Port == 0:
 		p.warn("%s gets no rule, because its port is not known; write the rule by hand", call.From(p.name(call.Client)))
-	case slices.Contains(to, call.Destination()), isLocal && !call.IsWeak:
+	case isNamed, isLocal && !call.IsWeak:
 		return true
 	case !d.verdict.NeedsName && !p.passes(d):
 		p.warn("%s gets no rule unless you give --to %s", call.From(p.name(call.Client)), call.Destination())

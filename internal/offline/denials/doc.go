@@ -4,6 +4,8 @@
 // each by the policies, and returns a rule for every end that denies. Summary counts the denials that another command
 // leaves out.
 //
+// With Request.Dismiss, the calls get deny rules instead, so that no list and no check names them again (dismiss.go).
+//
 // For "weir policy learn", Request.Opening writes the policy that lets a workload's calls pass, and Request.Learn
 // treats these calls as denials.
 //

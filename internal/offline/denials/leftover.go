@@ -31,6 +31,10 @@ func (p *planner) leftoversAgainst(calls []denial) []placement.Leftover {
 // completeWithoutLeftovers is complete, but deletes the leftovers that deny a chosen call. A further rule in one would
 // mend only that call, and leave the pods cut off from the next.
 func (p *planner) completeWithoutLeftovers(chosen, others []denial) (Plan, error) {
+	if p.Dismiss {
+		return p.dismiss(chosen)
+	}
+
 	leftovers := p.leftoversAgainst(chosen)
 	if len(leftovers) == 0 {
 		return p.complete(chosen, others)

@@ -54,7 +54,11 @@ func (p Plan) Policies() (all []Policy, err error) {
 		}
 
 		sum := crc32.ChecksumIEEE([]byte(unnamed.Text))
-		policy, err := NewPolicy(fmt.Sprintf("allow-%.200s-%06x", group[0].Name, sum>>8), plain, group...)
+		prefix := "allow-"
+		if group[0].Denies {
+			prefix = DismissalPrefix
+		}
+		policy, err := NewPolicy(fmt.Sprintf("%s%.200s-%06x", prefix, group[0].Name, sum>>8), plain, group...)
 		if err != nil {
 			return nil, err
 		}
@@ -86,7 +90,7 @@ func NewPolicy(name string, plain bool, additions ...Addition) (p Policy, err er
 	}
 
 	for _, direction := range directions {
-		list := yamledit.Child(yamledit.Child(documents[0], "spec"), direction.String())
+		list := yamledit.Child(yamledit.Child(documents[0], "spec"), additions[0].section(direction))
 		_, comments := mergedRules(additions, direction, plain)
 		for i, comment := range comments {
 			list.Content[i].HeadComment = comment
@@ -107,7 +111,7 @@ func newObject(name string, plain bool, additions ...Addition) (k8s.Object, erro
 	for _, direction := range directions {
 		if hasDirection(additions, direction) {
 			word := direction.String()
-			spec[word], _ = mergedRules(additions, direction, plain)
+			spec[additions[0].section(direction)], _ = mergedRules(additions, direction, plain)
 			policyTypes = append(policyTypes, strings.ToUpper(word[:1])+word[1:])
 		}
 	}

@@ -59,7 +59,7 @@ func (c Call) From(client string) string {
 	if c.Port != 0 {
 		text += fmt.Sprint(" ", c.Port)
 	}
-	if c.Client != (history.Workload{}) {
+	if c.HasClient() {
 		text = client + " -> " + text
 	}
 	return text + " (" + c.Place + ")"

@@ -2,10 +2,12 @@ package inventory
 
 import (
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
 	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/offline/traffic"
 )
 
 // WithManualRuns returns copies of the inventory and of a record in which a CronJob owns the pods of
@@ -17,12 +19,7 @@ func (inv *Inventory) WithManualRuns(cronJob history.Workload, record *history.R
 	}
 
 	at := name{cronJob.Namespace, "CronJob/" + cronJob.Name}
-	template := lastingLabels(inv.owners[at].labels)
-	isRun := func(owner string, podLabels map[string]string) bool {
-		job, isJob := strings.CutPrefix(owner, "Job/")
-		hasName := isJob && strings.Contains("-"+job+"-", "-"+cronJob.Name+"-")
-		return hasName && len(template) > 0 && slices.Equal(lastingLabels(podLabels), template)
-	}
+	isRun := inv.manualRunsOf(at)
 
 	members := slices.Clone(inv.members[at.namespace])
 	for i, m := range members {
@@ -48,6 +45,24 @@ func (inv *Inventory) WithManualRuns(cronJob history.Workload, record *history.R
 		copied.Add(row)
 	}
 	return &cluster, &copied
+}
+
+// manualRunsOf returns a test whether the pods of an owner are those of a CronJob that was started by hand.
+func (inv *Inventory) manualRunsOf(cronJob name) func(owner string, podLabels map[string]string) bool {
+	template := lastingLabels(inv.owners[cronJob].labels)
+	return func(owner string, podLabels map[string]string) bool {
+		job, isJob := strings.CutPrefix(owner, "Job/")
+		hasName := isJob && strings.Contains("-"+job+"-", "-"+path.Base(cronJob.workload)+"-")
+		return hasName && len(template) > 0 && slices.Equal(lastingLabels(podLabels), template)
+	}
+}
+
+// hasRunByHand reports whether a manual run of a CronJob has made one of some connections.
+func (inv *Inventory) hasRunByHand(cronJob name, connections []*traffic.Connection) bool {
+	isRun := inv.manualRunsOf(cronJob)
+	return slices.ContainsFunc(connections, func(c *traffic.Connection) bool {
+		return c.From.IsRun() && c.From.Namespace() == cronJob.namespace && isRun(c.From.Workload, recordedLabels(c.From))
+	})
 }
 
 // asScheduledRun returns the end that an agent would have recorded.

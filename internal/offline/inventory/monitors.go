@@ -1,9 +1,11 @@
 package inventory
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	kubelabels "k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/intstr"
@@ -20,13 +22,29 @@ type monitor struct {
 	}
 	Endpoints, PodMetricsEndpoints []monitoredPort
 
-	place string
+	namespace, place string
 }
 
-type monitoredPort struct{ Port string }
+// monitoredPort is an endpoint of a monitor. The first of its fields that is set counts.
+type monitoredPort struct {
+	Port       string // the name in the Service, or for a PodMonitor in the container
+	PortNumber int32
+	TargetPort intstr.IntOrString // of a container
+}
+
+// numberIn returns the port of a pod that an endpoint names without a Service, or 0.
+// Prometheus discovers only the ports that a container declares.
+func (p monitoredPort) numberIn(pod Member) uint16 {
+	o := owner{pod: *pod.spec}
+	number := o.portNumber(cmp.Or(intstr.IntOrString{StrVal: p.Port}, intstr.IntOrString{IntVal: p.PortNumber}, p.TargetPort))
+	if !o.declares(number, func(corev1.ContainerPort) bool { return true }) {
+		return 0
+	}
+	return number
+}
 
 func (inv *Inventory) addMonitor(namespace string, o object) error {
-	m := monitor{place: o.Kind + " " + o.Metadata.Name}
+	m := monitor{namespace: namespace, place: o.Kind + " " + o.Metadata.Name}
 	if o.Spec == nil {
 		return nil
 	}
@@ -56,10 +74,19 @@ func (inv *Inventory) MonitorCalls() (calls []Call) {
 
 func (inv *Inventory) scrapedServices(namespace string, m monitor, selector kubelabels.Selector) (calls []Call) {
 	for _, s := range inv.services[namespace] {
-		for _, p := range s.Spec.Ports {
-			if p.Name != "" && slices.Contains(m.Endpoints, monitoredPort{p.Name}) && selector.Matches(kubelabels.Set(s.Labels)) {
-				name, port := namespace+"/"+s.Name, uint16(p.Port)
-				calls = append(calls, Call{Service: name, Port: port, Place: m.place, targets: inv.targetsOf(name, port)})
+		if !selector.Matches(kubelabels.Set(s.Labels)) {
+			continue
+		}
+
+		name := namespace + "/" + s.Name
+		for _, endpoint := range m.Endpoints {
+			if endpoint.Port == "" && len(s.Spec.Selector) > 0 {
+				calls = append(calls, inv.scrapesOf(namespace, m, endpoint, kubelabels.ValidatedSetSelector(s.Spec.Selector))...)
+			}
+			for _, p := range s.Spec.Ports {
+				if port := uint16(p.Port); p.Name != "" && p.Name == endpoint.Port {
+					calls = append(calls, Call{Service: name, Port: port, Place: m.place, targets: inv.targetsOf(name, port)})
+				}
 			}
 		}
 	}
@@ -68,11 +95,16 @@ func (inv *Inventory) scrapedServices(namespace string, m monitor, selector kube
 
 func (inv *Inventory) scrapedPods(namespace string, m monitor, selector kubelabels.Selector) (calls []Call) {
 	for _, endpoint := range m.PodMetricsEndpoints {
-		for _, pod := range inv.configuredMembers(namespace) {
-			port := owner{pod: *pod.spec}.portNumber(intstr.FromString(endpoint.Port))
-			if port != 0 && selector.Matches(kubelabels.Set(pod.Labels)) {
-				calls = append(calls, Call{Port: port, Place: m.place, targets: []target{{pod, namespace, types.ProtoTCP, port}}})
-			}
+		calls = append(calls, inv.scrapesOf(namespace, m, endpoint, selector)...)
+	}
+	return calls
+}
+
+// scrapesOf returns a call to each selected workload that has the port of an endpoint.
+func (inv *Inventory) scrapesOf(namespace string, m monitor, endpoint monitoredPort, pods kubelabels.Selector) (calls []Call) {
+	for _, pod := range inv.configuredMembers(namespace) {
+		if port := endpoint.numberIn(pod); port != 0 && pods.Matches(kubelabels.Set(pod.Labels)) {
+			calls = append(calls, Call{Port: port, Place: m.place, targets: []target{{pod, namespace, types.ProtoTCP, port}}})
 		}
 	}
 	return calls

@@ -37,7 +37,8 @@ func (inv *Inventory) Unseen(connections []*traffic.Connection, namespace string
 		isOperatorsServer := !slices.ContainsFunc(builtInOwners, at.is) && len(members[0].Ports) > 0
 
 		switch {
-		case o.schedule != "" && !called[at]:
+		case o.schedule != "" && (called[at] || inv.hasRunByHand(at, connections)):
+		case o.schedule != "":
 			subject := fmt.Sprintf("%s (%q)", at, o.schedule)
 			text := "the CronJob " + subject + " has no connection in the record; if it needs one, wait for its next run"
 			list = append(list, warnings.Warning{Kind: warnings.IdleCronJob, Subject: subject, Text: text, Namespace: at.namespace})

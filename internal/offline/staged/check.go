@@ -34,9 +34,11 @@ const (
 type Check struct {
 	Record          *history.Record
 	Cluster         *inventory.Inventory          // may be nil
+	Release         *inventory.Inventory          // the Cluster with the objects of the files; nil: they have none
 	StartedAt       func(inventory.Pod) time.Time // needed with a Cluster
 	Unread          []string                      // warnings about what Cluster lacks
 	InForce, Staged simulate.Sketch
+	HasFiles        bool               // otherwise Staged is InForce
 	Engine          otherengine.Engine // another plugin that enforces the NetworkPolicies; the Record has its blocked calls as denied
 	Namespace       string             // of the pods whose policies count; empty: all
 	SkipOpen        bool               // the caller lists the open connections itself, except those that Result.Supersedes
@@ -56,8 +58,19 @@ type Result struct {
 	Coverage    history.Summary
 	Connections []*traffic.Connection // all of the record
 	Denied      []*traffic.Connection // that were denied and would stay so; Disruptions leaves them out
+	Expected    []inventory.Call      // that were not recorded, and would be denied
+
+	// CutsElsewhere says that the files cut a connection by the policies of another namespace than the checked one.
+	CutsElsewhere bool
+	// OnlyAdds says that all is enforced already, and that the files take nothing away. So no gap of the record can hide a cut.
+	OnlyAdds bool
 
 	judgedByName map[outsidePort]bool
+}
+
+// Fails reports whether a warning says that a call or the apply will fail.
+func (r Result) Fails() bool {
+	return r.CutsElsewhere || slices.ContainsFunc(r.ByKind, func(w warnings.Warning) bool { return w.Kind.FailsCheck() })
 }
 
 // outsidePort stands for the open connections of a namespace to one port outside the cluster.
@@ -104,6 +117,7 @@ func (q Check) Run() (Result, error) {
 	r := Result{Coverage: q.Record.Summary(q.Namespace), Connections: all, judgedByName: map[outsidePort]bool{}}
 	workloads := q.workloads(all)
 	r.Withdrawn = q.withdrawn(workloads)
+	r.OnlyAdds = q.HasFiles && len(r.Withdrawn) == 0 && !q.mayIsolateMore(q.Namespace)
 
 	passing, restricted, err := q.stillPassing(all)
 	if err != nil {
@@ -134,10 +148,16 @@ func (q Check) Run() (Result, error) {
 
 		d := gen.Disruption{At: "enforcement", Port: int(c.Port), Protocol: c.Protocol.String(), Request: c.RequestText()}
 		d.From, d.To = c.Names()
+		if v.Ingress != nil && v.Ingress.Verdict != types.Allow && q.hasRetiredClient(c) {
+			list.Add(warnings.DeletedClient, c.From.Namespace())
+			return
+		}
+
 		for _, e := range endsOf(c, v) {
 			if q.Namespace != "" && e.namespace != q.Namespace {
 				if effect, _ := effectOn(c, v, e); effect == Cut {
 					cutElsewhere[e.namespace] = c
+					r.CutsElsewhere = r.CutsElsewhere || !restricted.audited[c]
 				}
 				continue
 			}
@@ -193,7 +213,9 @@ func (q Check) Run() (Result, error) {
 		text := fmt.Sprintf("the policies of namespace %s would cut %s; check with -n %[1]s too", namespace, c)
 		list = append(list, warnings.Warning{Kind: warnings.CutElsewhere, Subject: fmt.Sprintf("%s (%s)", namespace, c), Text: text})
 	}
-	risks, errRisks := q.Risks(all)
+	expected, errExpected := q.deniedCalls(all)
+	r.Expected = expected
+	risks, errRisks := q.risksBeside(expected, all)
 	r.ByKind = slices.Concat(
 		list,
 		risks,
@@ -206,7 +228,7 @@ func (q Check) Run() (Result, error) {
 		warnings.Of(warnings.Unread, q.Unread...),
 	)
 	r.Warnings = r.ByKind.Lines()
-	return r, cmp.Or(err, errRisks)
+	return r, cmp.Or(err, errExpected, errRisks)
 }
 
 // mayKeepAddress reports whether a pod that will still run has its address from a lookup that did not pass the proxy.
@@ -219,12 +241,14 @@ func (q Check) mayKeepAddress(c *traffic.Connection) bool {
 // stillPassing leaves out what never passed, and what an enforced policy has cut since.
 func (q Check) stillPassing(all []*traffic.Connection) (passing []*traffic.Connection, restricted restrictions, err error) {
 	isEnforced := q.enforcement()
+	restricted.audited = map[*traffic.Connection]bool{}
 
 	_, err = Judge(all, q.InForce, func(c *traffic.Connection, v replay.Verdict) {
 		ends := endsOf(c, v)
 		cuts := func(e end) bool { return v.Unjudged == nil && e.Verdict == types.Deny && isEnforced(c, e) }
-		if c.Passed() && !c.IsHairpin() && !slices.ContainsFunc(ends, cuts) {
+		if c.Passed() && !c.IsHairpin() && !isReplyToGonePod(c) && !slices.ContainsFunc(ends, cuts) {
 			passing = append(passing, c)
+			restricted.audited[c] = v.Unjudged == nil && v.Verdict != types.Allow
 		}
 
 		limits := func(e end) bool { return v.Unjudged == nil && isEnforced(c, e) && limitsRequests(v, e) }
@@ -246,7 +270,8 @@ func (q Check) stillDenied() (denied []*traffic.Connection, err error) {
 	})
 
 	_, err = Judge(recorded, q.withEngine(q.Staged), func(c *traffic.Connection, v replay.Verdict) {
-		if v.Unjudged != nil || v.Verdict != types.Allow || (v.NeedsName && !MayLookUp(v, c.To.Names)) {
+		lacksRule := v.Verdict != types.Allow && !IsDismissed(v)
+		if v.Unjudged != nil || lacksRule || (v.NeedsName && !MayLookUp(v, c.To.Names)) {
 			denied = append(denied, c)
 		}
 	})

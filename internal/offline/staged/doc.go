@@ -4,5 +4,5 @@
 // file is judged against the last weeks at once, and nothing is applied that another plugin might enforce.
 //
 // A replay can show only recorded calls. So the check also repeats the warnings of a suggestion about what the record may
-// lack (risks.go).
+// lack (risks.go), and judges the calls that the objects of the cluster and of the files lead one to expect (expected.go).
 package staged

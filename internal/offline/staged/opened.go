@@ -15,6 +15,8 @@ import (
 type restrictions struct {
 	denied  []*traffic.Connection
 	limited []*traffic.Connection // to some requests
+
+	audited map[*traffic.Connection]bool // only audit mode lets them pass
 }
 
 // liftedWarnings names the restrictions that the staged policies end. Rules add up, so a new policy can undo one that stays in force.

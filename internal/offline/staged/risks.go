@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/weirnet/weir/internal/clauses"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/traffic"
@@ -24,90 +22,32 @@ import (
 // Risks warns of what the staged policies may cut although no recorded connection shows it. It does not need InForce.
 func (q Check) Risks(recorded []*traffic.Connection) (warnings.List, error) {
 	denied, err := q.deniedCalls(recorded)
-	asNodes, errClients := q.clientsAsNodes(recorded)
+	list, errOthers := q.risksBeside(denied, recorded)
+	return list, cmp.Or(err, errOthers)
+}
+
+// risksBeside is Risks for a caller that has the denied calls already.
+func (q Check) risksBeside(denied []inventory.Call, recorded []*traffic.Connection) (list warnings.List, err error) {
+	for _, call := range denied {
+		list = append(list, WarningOf(call))
+	}
+
+	asNodes, err := q.clientsAsNodes(recorded)
 	unseen := slices.Concat(
 		q.Cluster.Unseen(recorded, q.Namespace),
 		q.Cluster.UnseenStarts(recorded, q.Namespace, q.Record.Summary(q.Namespace).From, q.StartedAt),
 	)
-	return slices.Concat(denied, asNodes, q.missingNamespaces(), q.forCoarseNamespaces(unseen)), cmp.Or(err, errClients)
+	return slices.Concat(list, asNodes, q.missingNamespaces(), q.forCoarseNamespaces(unseen)), err
 }
 
 func (q Check) covers(namespace string) bool { return q.Namespace == "" || q.Namespace == namespace }
-
-// deniedCalls names the calls that are configured but not recorded, and that no backend would accept.
-func (q Check) deniedCalls(recorded []*traffic.Connection) (list warnings.List, err error) {
-	calls := slices.Concat(q.Cluster.ConfiguredCalls(), q.Cluster.RouteCalls(recorded), q.Cluster.MonitorCalls())
-	calls = slices.DeleteFunc(calls, func(c inventory.Call) bool {
-		serverNamespace, _, _ := strings.Cut(c.Destination(), "/")
-		return (c.IsWeak && c.Host == "") || (!q.covers(c.Client.Namespace) && !q.covers(serverNamespace))
-	})
-	if len(calls) == 0 {
-		return nil, nil
-	}
-	calls = inventory.Unrecorded(calls, recorded)
-
-	examples := q.Cluster.NewExamples(q.Staged.Cluster)
-	mayPass := make([]bool, len(calls))
-	callOf := map[*traffic.Connection]int{}
-	var judged []*traffic.Connection
-	for i, call := range calls {
-		for _, c := range examples.Of(call) {
-			if c.From == nil {
-				mayPass[i] = mayPass[i] || isOpenToSomebody(c, q.Staged.Policies)
-				continue
-			}
-			callOf[c] = i
-			judged = append(judged, c)
-		}
-	}
-	_, err = replay.Judge(judged, q.Staged, func(c *traffic.Connection, v replay.Verdict) {
-		if v.Unjudged != nil || v.Verdict == types.Allow {
-			mayPass[callOf[c]] = true
-		}
-	})
-
-	for i, call := range calls {
-		if mayPass[i] {
-			continue
-		}
-
-		kind := warnings.ConfiguredCall
-		if call.Host != "" {
-			kind = warnings.PossibleCall
-		} else if call.Controller != nil || call.Client == (history.Workload{}) {
-			kind = warnings.ClosedBackend
-		}
-		list = append(list, warnings.Warning{Kind: kind, Subject: call.String(), Short: call.From(call.Client.ShortName())})
-	}
-	return list, err
-}
-
-// isOpenToSomebody takes a named port for the port of the connection.
-func isOpenToSomebody(c *traffic.Connection, policies []*types.Policy) bool {
-	server, _ := labels.ParseArray(c.To.Labels...) // they were made from labels
-	opens := func(clause clauses.Clause) bool {
-		hasPort := clause.HasPort(types.Port{Proto: c.Protocol, Port: c.Port}) || clause.Port.Name != ""
-		return clause.Allows() && clause.Direction == types.Ingress && hasPort
-	}
-
-	isIsolated := false
-	for _, p := range policies {
-		if !p.Selects(server) {
-			continue
-		}
-		if slices.ContainsFunc(clauses.Of(p), opens) {
-			return true
-		}
-		isIsolated = isIsolated || p.Isolates(types.Ingress)
-	}
-	return !isIsolated
-}
 
 func (q Check) missingNamespaces() (list warnings.List) {
 	for _, p := range q.Staged.Policies {
 		namespace := p.Resource.Namespace
 		_, isCreated := q.Staged.Namespaces[namespace]
-		if namespace != "" && q.covers(namespace) && q.Cluster.LacksNamespace(namespace) && !isCreated {
+		isMissing := q.Cluster.LacksNamespace(namespace) && q.release().LacksNamespace(namespace)
+		if namespace != "" && q.covers(namespace) && isMissing && !isCreated {
 			list.Add(warnings.MissingNamespace, namespace)
 		}
 	}

@@ -1,5 +1,7 @@
 package warnings
 
+import "slices"
+
 // Kind is the cause of a warning.
 type Kind int
 
@@ -73,8 +75,20 @@ const (
 	// Nothing that works today will fail.
 
 	NoPresentPod
+	DeletedClient
 	LeftOut
 )
+
+// FailsCheck reports whether a kind says that something will fail once the policies are enforced.
+// What another engine Blocked fails today already, and a CutElsewhere may be that of a namespace which stays in audit.
+func (k Kind) FailsCheck() bool {
+	return k == Leftover || k == MissingNamespace || k == ConfiguredCall || k == ClosedBackend
+}
+
+// IsOfRecord reports whether a kind only says what the record may lack.
+func (k Kind) IsOfRecord() bool {
+	return slices.Contains([]Kind{NotRun, IdleCronJob, UnnamedAddress, UnseenInit, UnseenStart, UnseenCalls, SingleReplica, SingleInstance, HostNetwork}, k)
+}
 
 // heading says what is wrong with the subjects of a kind, and what to do.
 type heading struct{ problem, advice string }
@@ -100,11 +114,11 @@ var headings = map[Kind]heading{
 	},
 	ConfiguredCall: {
 		"these calls are configured but not recorded, and would be denied",
-		"to allow those of one workload, run weir policy suggest --live --configured --for WORKLOAD, and for a Service of another namespace add --to SERVICE",
+		"to allow those of one workload, run weir policy suggest --live --configured --for WORKLOAD --into DIR, and for a Service of another namespace add --to SERVICE",
 	},
 	ClosedBackend: {
 		"a route or a monitor leads to these ports, and would be denied",
-		"let it call them, and suggest again",
+		"to allow one, run weir policy suggest --live --configured --for CALLER --to SERVICE:PORT --into DIR",
 	},
 	InvalidPolicy: {
 		"these policies are not valid, and stay as they are",
@@ -132,7 +146,7 @@ var headings = map[Kind]heading{
 	},
 	PossibleCall: {
 		"possible calls to outside hosts are configured but not recorded, and would be denied",
-		"to allow one, run weir policy suggest --live --configured --for WORKLOAD --to HOST",
+		"to allow one, run weir policy suggest --live --configured --for WORKLOAD --to HOST --into DIR",
 	},
 	NeedsLookup: {
 		"toFQDNs allows these only after a new lookup",
@@ -240,6 +254,7 @@ var headings = map[Kind]heading{
 		"calls from a node's network to a probed port on the same node are taken for probes, and are cut when a pod moves",
 		"if these make any without a cluster IP, allow the entity remote-node",
 	},
+	DeletedClient: {problem: "the calls of deleted namespaces are not counted"},
 	NoPresentPod: {
 		"the selectors of these workloads match no present pod",
 		"discard this suggestion, and leave their former pods out with --since",

@@ -26,7 +26,7 @@ func (m *maker) namespacesWithPolicy(areCoarse bool) (names []string) {
 			names = append(names, m.nsGroups.membersOf(namespace)...)
 		}
 	}
-	return names
+	return slices.DeleteFunc(names, m.isDeleted)
 }
 
 // listClosed says what the policies for whole namespaces close.
@@ -41,10 +41,16 @@ func (m *maker) listClosed() (lines []string) {
 	return lines
 }
 
+// standing marks a line that a later run need not repeat.
+func (m *maker) standing(line string) string {
+	m.result.Proposal.Standing = append(m.result.Proposal.Standing, line)
+	return line
+}
+
 // listOpenInCoarse is listOpen for the coarse namespaces.
 func (m *maker) listOpenInCoarse() (lines []string) {
 	if len(m.namespacesWithPolicy(true)) > 0 {
-		lines = append(lines, "calls within a namespace, calls from nodes, and all egress; to tighten one namespace, suggest with -n NAMESPACE --replace")
+		lines = append(lines, m.standing("calls within a namespace, calls from nodes, and all egress; to tighten one namespace, suggest with -n NAMESPACE --replace"))
 	}
 	if m.coarse.public != nil {
 		lines = append(lines, "to outside clients: "+fewOf(m.coarse.public))
@@ -97,9 +103,9 @@ func (m *maker) openBesideNamespacePolicies(namespaces []string) (lines []string
 	switch {
 	case m.opts.Namespace != "":
 	case m.isCoarse(metav1.NamespaceSystem):
-		lines = append(lines, "kube-system, and each new namespace until you suggest again")
+		lines = append(lines, m.standing("kube-system, and each new namespace until you suggest again"))
 	default:
-		lines = append(lines, "each new namespace, until you suggest again")
+		lines = append(lines, m.standing("each new namespace, until you suggest again"))
 	}
 	return lines
 }
