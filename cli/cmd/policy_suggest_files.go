@@ -24,6 +24,9 @@ const outputDirFlag = "output-dir"
 // maxListedFiles keeps the output of --per-namespace on one screen.
 const maxListedFiles = 3
 
+// maxNewlyClosed is the number of namespaces that a later run names.
+const maxNewlyClosed = 12
+
 // outputDirectory is where weir policy suggest writes its files.
 type outputDirectory struct {
 	path     string
@@ -164,14 +167,19 @@ func effectLines(p proposal.Proposal) (lines []string) {
 	if len(p.Retired) > 0 {
 		lines = append(lines, "a group replaces "+spell.Count(len(p.Retired), "policy")+" of single namespaces; in the cluster, those end with their namespaces")
 	}
-	for _, closed := range p.Closes {
-		lines = append(lines, "closes: "+closed)
+	if p.HasGrown && len(p.NewlyClosed) > 0 {
+		lines = append(lines, "also closes: "+spell.FirstFew(p.NewlyClosed, maxNewlyClosed))
 	}
-	for _, open := range p.Open {
-		if !p.HasGrown || !slices.Contains(p.Standing, open) {
-			lines = append(lines, "stays open: "+open)
+
+	add := func(prefix string, effects []string) {
+		for _, effect := range effects {
+			if !p.HasGrown || !slices.Contains(p.Standing, effect) {
+				lines = append(lines, prefix+effect)
+			}
 		}
 	}
+	add("closes: ", p.Closes)
+	add("stays open: ", p.Open)
 	return lines
 }
 

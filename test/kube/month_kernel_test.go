@@ -423,7 +423,9 @@ func (m *month) tightenDatabase() {
 	m.control("rate", "100") // of each of two clients
 	defer m.control("rate", "10")
 
-	m.user("weir policy suggest --live -n db --replace --output-dir policies")
+	out := m.user("weir policy suggest --live -n db --replace --output-dir policies")
+	assert.Contains(m.t, out, "shop/deployment/invoicer -> db/pg-rw") // it has never run
+	m.user("weir policy suggest --live --configured --for shop/deploy/invoicer --to db/pg-rw --into policies")
 	m.note("%s\n", m.must(m.atHome("tail -n +1 policies/db/*")))
 	m.checkAndApply()
 	m.awaitPolicies()

@@ -32,9 +32,16 @@ func (m *maker) namespacesWithPolicy(areCoarse bool) (names []string) {
 // listClosed says what the policies for whole namespaces close.
 func (m *maker) listClosed() (lines []string) {
 	if coarse := m.namespacesWithPolicy(true); len(coarse) > 0 {
-		lines = append(lines, fmt.Sprintf("calls into %s, except from the recorded namespaces on the recorded ports: %s",
-			spell.Count(len(coarse), "namespace"), fewOf(coarse)))
+		lines = append(lines, m.standing(fmt.Sprintf("calls into %s, except from the recorded namespaces on the recorded ports: %s",
+			spell.Count(len(coarse), "namespace"), fewOf(coarse))))
 	}
+	for namespace, policy := range m.coarse.policies {
+		if m.isCoarse(namespace) && policy.kept == nil {
+			m.result.Proposal.NewlyClosed = append(m.result.Proposal.NewlyClosed, slices.DeleteFunc(slices.Clone(m.nsGroups.membersOf(namespace)), m.isDeleted)...)
+		}
+	}
+	slices.Sort(m.result.Proposal.NewlyClosed)
+
 	if tightened := m.namespacesWithPolicy(false); len(tightened) > 0 {
 		lines = append(lines, fmt.Sprintf("all calls to the pods of %s, and the egress of their workloads, except for the recorded workloads and ports", fewOf(tightened)))
 	}

@@ -233,7 +233,11 @@ func (m *maker) finishGroups() error {
 // openInGroup says what the members can reach in each other. No policy can select the pods of its subject's own namespace.
 func (m *maker) openInGroup(name string, policies []*types.Policy) string {
 	if m.isCoarse(name) {
-		return fmt.Sprintf("all calls between the namespaces with the label %s; each namespace that gets it has their rights", m.nsGroups.byName[name])
+		line := fmt.Sprintf("all calls between the namespaces with the label %s; each namespace that gets it has their rights", m.nsGroups.byName[name])
+		if m.isGivenGroup(name) {
+			return line
+		}
+		return m.standing(line)
 	}
 
 	var calls []string
