@@ -16,8 +16,7 @@ import (
 // calls within its namespace get rules unasked. to names further destinations: Services as NAMESPACE/NAME, and outside hosts.
 // With its port, a destination may also be that of a route or a monitor whose client is not known.
 func (q Request) PlanConfigured(to []string) (Plan, error) {
-	known := newDirectory(&history.Record{}, cmp.Or(q.Options.Namespace, "default"))
-	known.addMembers(q.Cluster)
+	known := q.deployedWorkloads()
 	client, err := known.find(q.For)
 	if err != nil {
 		return Plan{}, fmt.Errorf("--for: %w", err)
@@ -62,11 +61,15 @@ func (q Request) PlanConfigured(to []string) (Plan, error) {
 	return p.completeWithoutLeftovers(slices.DeleteFunc(judged, func(d denial) bool { return !p.mayAllow(d, to) }), nil)
 }
 
+func (q Request) deployedWorkloads() directory {
+	known := newDirectory(&history.Record{}, cmp.Or(q.Options.Namespace, "default"))
+	known.addMembers(q.Cluster)
+	return known
+}
+
 // NamesConfiguredCalls reports whether To has destinations, and each is that of a call which PlanConfigured knows.
 func (q Request) NamesConfiguredCalls() bool {
-	known := newDirectory(nil, cmp.Or(q.Options.Namespace, "default"))
-	known.addMembers(q.Cluster)
-	client, err := known.find(q.For)
+	client, err := q.deployedWorkloads().find(q.For)
 	if err != nil || len(q.To) == 0 {
 		return false
 	}
