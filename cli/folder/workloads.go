@@ -24,6 +24,7 @@ func workloadsOf(snap *filesource.Snapshot) []simulate.Workload {
 			i = len(all)
 			index[workload] = i
 			all = append(all, simulate.Workload{Namespace: pod.Namespace, Kind: owner.Kind, Name: owner.Name})
+			all[i].Selector = snap.Selector(pod.Namespace, owner)
 		}
 		all[i].Pods = append(all[i].Pods, key)
 	}

@@ -79,6 +79,11 @@ func (f family) above(r ref, labels workload.Labels) ref {
 // one too, because it may be scaled up without a change of the policies.
 func (s *Snapshot) derive(f family, replicas bool) {
 	s.Owners = map[string]Owner{}
+	s.selectors = map[ref]map[string]string{}
+	for _, t := range f.templates {
+		s.selectors[t.ref] = t.selector
+	}
+
 	running := map[ref]bool{}
 	for key, p := range s.Pods {
 		if parent, ok := f.parents[ref{"Pod", p.Namespace, p.Name}]; ok && parent.kind != "Node" { // a Node owns its static pods
@@ -117,6 +122,11 @@ func (s *Snapshot) derive(f family, replicas bool) {
 			}
 		}
 	}
+}
+
+// Selector returns the matchLabels by which a workload selects its pods, or nil.
+func (s *Snapshot) Selector(namespace string, o Owner) map[string]string {
+	return s.selectors[ref{o.Kind, namespace, o.Name}]
 }
 
 // adopt reports whether a Pod without an owner stands for the workload: it has the name

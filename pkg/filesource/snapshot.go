@@ -54,6 +54,8 @@ type Snapshot struct {
 
 	nodePlaces  map[string]Place // where the nodes stand
 	spacePlaces map[string]Place // where the namespaces stand
+
+	selectors map[ref]map[string]string // see Selector
 }
 
 // Place says where an object is defined.

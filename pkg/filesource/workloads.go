@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/policy/k8s"
@@ -60,6 +61,7 @@ type (
 		Ordinals       struct {
 			Start int32 `json:"start"`
 		} `json:"ordinals"`
+		Selector    any          `json:"selector"` // its form depends on the kind
 		Template    *podTemplate `json:"template"`
 		JobTemplate struct {
 			k8s.Partial
@@ -89,6 +91,7 @@ type template struct {
 	ref
 	pod      workload.Pod // without its name and the labels that the controller adds
 	ports    []workload.NamedPort
+	selector map[string]string // the matchLabels of its own selector
 	replicas int
 	first    int      // the first ordinal of a StatefulSet
 	manual   bool     // the controller adds no job-name to the pods of this Job
@@ -133,6 +136,7 @@ func (c *contents) addWorkload(d k8s.Document, o Options) error {
 		return err
 	}
 	t := spec.Template.template(ref{d.Kind, meta.Namespace, meta.Name}, ports)
+	t.selector = matchLabels(spec.Selector)
 	t.first, t.manual, t.indexed = max(0, int(spec.Ordinals.Start)), spec.ManualSelector, spec.CompletionMode == "Indexed"
 	if n := cmp.Or(spec.Replicas, spec.Parallelism); n != nil {
 		t.replicas = int(*n)
@@ -146,6 +150,13 @@ func (c *contents) addWorkload(d k8s.Document, o Options) error {
 	c.templates = append(c.templates, t)
 	c.noteOwner(t.ref, w.Metadata.OwnerReferences)
 	return c.note(d, t.id())
+}
+
+// matchLabels returns those of a workload's selector, or nil.
+func matchLabels(selector any) map[string]string {
+	fields, _ := selector.(map[string]any)
+	labels, _, _ := unstructured.NestedStringMap(fields, "matchLabels")
+	return labels
 }
 
 // noteOwner records the controller of an object, or else its first owner.

@@ -64,7 +64,7 @@ func Choose(given []Pod, o Options) []*Workload {
 
 	byGroup := map[*group]*Workload{}
 	for _, g := range n.groups {
-		c := n.choose(g)
+		c := n.choose(g, o.Narrow)
 		doubt := c.doubt()
 		byGroup[g] = &Workload{Name: g.name(), Selector: c.Selector, Doubt: doubt.Text, DoubtKind: doubt.Kind, DoubtDetail: doubt.Subject}
 	}
@@ -84,11 +84,12 @@ type choice struct {
 	first *pod // of own
 
 	lasting    set    // the labels that all its pods have, and against which nothing speaks
+	fixed      set    // those by which their owners select them
 	kin        []*pod // of other workloads, which match the labels that name this one
 	neighbours []*pod // those that still match
 }
 
-func (n *namespace) choose(g *group) *choice {
+func (n *namespace) choose(g *group, narrow bool) *choice {
 	c := &choice{namespace: n, own: g, first: g.pods[0]}
 	shared := c.candidates()
 	allTrusted := g.common(trusted)
@@ -97,17 +98,29 @@ func (n *namespace) choose(g *group) *choice {
 	})
 	changing := shared.where(func(key, value string) bool { return !c.lasting.has(key, value) })
 
-	c.Labels = c.start()
+	c.fixed = g.common(fixed)
+	if narrow { // also those of a release, which are otherwise ignored
+		c.fixed = g.common(func(p *pod) set { return set(p.OwnerSelector).where(set(p.Labels).has) })
+	}
+
+	c.Labels = set{}
+	if !narrow || len(g.common(fixed)) == 0 {
+		c.Labels = c.start()
+	}
 	maps.Copy(c.Labels, c.first.kept)
 	c.kin = slices.DeleteFunc(n.matching(c.Labels), func(p *pod) bool { return p.group == g })
 	c.neighbours = slices.Clone(c.kin)
 
 	c.addLabels(c.lasting)
+	c.addLabels(c.fixed)
 	c.addKeys()
 	if !c.IsOpen() {
 		c.excludeKeys()
 	}
 	c.addLabels(changing)
+	if narrow {
+		c.addLabels(g.common(usable))
+	}
 
 	if c.IsOpen() { // an empty selector would match the whole namespace
 		c.addAll(g.common(allLabels))
@@ -119,11 +132,11 @@ func (n *namespace) choose(g *group) *choice {
 // candidates returns the labels that the selector may have. Those outside an owner's selector can be edited at any time.
 func (c *choice) candidates() set {
 	shared := c.own.common(usable)
-	fixed := shared.where(c.own.common(func(p *pod) set { return p.OwnerSelector }).has)
-	if len(fixed) == 0 {
+	owners := c.own.common(fixed)
+	if len(owners) == 0 {
 		return shared
 	}
-	return shared.where(func(key, value string) bool { return fixed.has(key, value) || c.first.naming.has(key, value) })
+	return shared.where(func(key, value string) bool { return owners.has(key, value) || c.first.naming.has(key, value) })
 }
 
 // start returns the labels that name the workload. Without a naming label, it takes those whose value is in the pod's

@@ -27,8 +27,15 @@ func TestTheFirstPodsSelectorAndDoubt(t *testing.T) {
 		return p
 	}
 
+	ownedBy := func(owner, labels string) Pod {
+		p := podOf("", owner, labels)
+		p.OwnerSelector = p.Labels
+		return p
+	}
+
 	for name, c := range map[string]struct {
 		pods            []Pod
+		narrow          bool
 		selector, doubt string
 	}{
 		"naming labels are kept, and no others": {
@@ -75,13 +82,44 @@ func TestTheFirstPodsSelectorAndDoubt(t *testing.T) {
 			selector: "job-name=load-x7k2p",
 			doubt:    "job-name=load-x7k2p, which may change",
 		},
+		"the own selector tells a primary from its replica, also behind one Service": {
+			pods: []Pod{
+				behindService(ownedBy("Deployment/main", "app=web role=primary")),
+				behindService(ownedBy("Deployment/copy", "app=web role=replica")),
+			},
+			selector: "app=web,role=primary",
+		},
+		"the twins of a release behind one Service are one workload": {
+			pods: []Pod{
+				behindService(ownedBy("Deployment/web", "app=web track=stable")),
+				behindService(ownedBy("Deployment/web-next", "app=web track=canary")),
+			},
+			selector: "app=web",
+		},
+		"a manager and its workers have one owner and two selectors": {
+			pods: []Pod{
+				behindService(podOf("train-x7k2p", "Training/train", "app=web role=manager", 1)),
+				behindService(podOf("train-b9d4q", "Training/train", "app=web role=worker", 2)),
+			},
+			selector: "app=web,role=manager",
+		},
+		"a narrow selector is the owner's, although no neighbour is known": {
+			pods:     []Pod{ownedBy("Deployment/web", "app=web tier=front app.kubernetes.io/version=1")},
+			narrow:   true,
+			selector: "app=web,tier=front",
+		},
+		"a narrow selector keeps another revision out": {
+			pods:     []Pod{ownedBy("Deployment/web-v1", "app=web revision-hash=a"), ownedBy("Deployment/web-v2", "app=web revision-hash=b")},
+			narrow:   true,
+			selector: "app=web,revision-hash=a",
+		},
 		"users with different connections stay apart": {
 			pods:     []Pod{podOf("lab-amara", "", "app=lab user=amara", 1), podOf("lab-wei", "", "app=lab user=wei", 2)},
 			selector: "app=lab,user=amara",
 			doubt:    "--ignore-label user",
 		},
 	} {
-		chosen := Choose(c.pods, Options{})[0]
+		chosen := Choose(c.pods, Options{Narrow: c.narrow})[0]
 		assert.Equal(t, c.selector, chosen.Selector.String(), name)
 		assert.Contains(t, chosen.Doubt, c.doubt, name)
 		assert.Equal(t, c.doubt == "", chosen.Doubt == "", "%s: %s", name, chosen.Doubt)

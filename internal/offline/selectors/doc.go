@@ -15,6 +15,7 @@
 //
 // Pure, and the same result for the same pods in any order. A selector matches every pod of its
 // workload. If it needs a label that may change, or also matches a neighbour, the workload has a
-// Doubt. A neighbour that comes later may match: whoever creates pods in a namespace can copy
+// Doubt. The labels of an owner's own selector never change, so they separate without one.
+// A neighbour that comes later may match: whoever creates pods in a namespace can copy
 // any label anyway, and an outage costs more.
 package selectors

@@ -27,7 +27,11 @@ func (c *choice) doubt() warnings.Warning {
 		return warnings.Warning{Kind: warnings.Inseparable, Subject: name, Text: text}
 	}
 
-	added := set(c.Labels).where(func(key, value string) bool { return !c.first.naming.has(key, value) && !c.first.kept.has(key, value) })
+	added := set(c.Labels).where(func(key, value string) bool {
+		isRole := c.first.roles.has(key, value) && roleOf(value) != ""
+		isOwnRelease := c.fixed.has(key, value) && !c.first.usable.has(key, value)
+		return !c.first.naming.has(key, value) && !c.first.kept.has(key, value) && !isRole && !isOwnRelease
+	})
 	if len(added) > 0 && c.isOneOfASeries() {
 		keys := strings.Join(added.keys(), ",")
 		text := fmt.Sprintf("similar pods have other connections, so it is selected by %s, and the next of their kind matches no policy; "+
@@ -51,6 +55,8 @@ func (c *choice) isUnproven(key, value string) bool {
 	switch {
 	case c.lasting.has(key, value), c.first.kept.has(key, value):
 		return false
+	case c.fixed.has(key, value): // but the next release may be a new owner, with the next number
+		return looksGenerated(value) && c.first.usable.has(key, value)
 	case !c.first.usable.has(key, value): // such as the name of a Job that a person has named
 		return looksGenerated(value)
 	case c.varying[label{key, value}], !looksGenerated(value):

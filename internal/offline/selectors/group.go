@@ -2,6 +2,7 @@ package selectors
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 )
 
@@ -22,6 +23,7 @@ func (g *group) common(of func(*pod) set) set {
 func allLabels(p *pod) set { return p.Labels }
 func usable(p *pod) set    { return p.usable }
 func trusted(p *pod) set   { return p.trusted }
+func fixed(p *pod) set     { return p.fixed }
 func naming(p *pod) set    { return p.naming }
 
 type label struct{ key, value string }
@@ -49,7 +51,7 @@ func newNamespace(pods []*pod) *namespace {
 	sharesLabel := func(g *group) bool { return len(g.common(usable)) > 0 }
 	n.merge(replicaKeys, sharesLabel)
 	n.merge(runKeys, sharesLabel)
-	n.merge(siblingKeys, n.standsApart)
+	n.merge(siblingKeys, func(g *group) bool { return g.hasOneRole() && n.standsApart(g) })
 
 	for _, g := range n.groups {
 		shared := g.common(usable)
@@ -92,10 +94,33 @@ func runKeys(g *group) (keys []string) {
 		case "Job":
 			keys = append(keys, fmt.Sprint("job ", p.application(), " ", stem(p.ownerName, isGenerated)))
 		default: // owners that only a number tells apart may be different workloads
-			keys = append(keys, fmt.Sprint("owned ", p.application(), " ", p.ownerKind, " ", stem(p.ownerName, isRandom), " ", name))
+			keys = append(keys, fmt.Sprint("owned ", p.application(), " ", p.ownerKind, " ", stem(p.ownerName, isRandom), " ", name, " ", p.ownRoles()))
 		}
 	}
 	return keys
+}
+
+// ownRoles returns the roles that a controller has given to the single pod.
+func (p *pod) ownRoles() set {
+	return p.roles.where(func(key, value string) bool { return !p.fixed.has(key, value) })
+}
+
+// hasOneRole reports whether no pod has another value for a label that is the role of one.
+func (g *group) hasOneRole() bool {
+	roles := set{}
+	for _, p := range g.pods {
+		maps.Copy(roles, p.roles)
+	}
+
+	for _, p := range g.pods {
+		for key, role := range roles {
+			own, has := p.Labels[key]
+			if has && roleOf(own) != roleOf(role) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // siblingKeys join workloads of one application that do the same, or stand behind one Service.
@@ -141,6 +166,9 @@ func (n *namespace) merge(keysOf func(*group) []string, accept func(*group) bool
 	for i, g := range n.groups {
 		parent[i] = i
 		for _, key := range keysOf(g) {
+			if g.pods[0].Apart {
+				key = "apart " + key
+			}
 			if other, found := firstWith[key]; found {
 				a, b := root(i), root(other)
 				parent[max(a, b)] = min(a, b)

@@ -19,6 +19,7 @@ type Pod struct {
 	OwnerSelector map[string]string // nil: not known
 	Services      []Service         // that were called, and lead to the pod
 	Connections   []int             // equal numbers stand for the same peer, direction and port; none: not recorded
+	Apart         bool              // it forms a workload only with pods that have this set too
 }
 
 // Service is a Service of the pod's namespace.
@@ -28,7 +29,12 @@ type Service struct {
 }
 
 // Options overrule the evidence for some label keys.
-type Options struct{ Ignore, Keep []string }
+type Options struct {
+	Ignore, Keep []string
+	// Narrow is for a policy about one connection. A selector then has all labels of its owner's, because further
+	// workloads may be unknown, and any other label that keeps a neighbour out.
+	Narrow bool
+}
 
 // Ignores reports whether a key is used only for a pod that has no other. That holds for the keys of versions, revisions
 // and hashes, and for the name of a Job.
@@ -40,6 +46,7 @@ func (o Options) Ignores(key string) bool {
 var (
 	namingKey      = regexp.MustCompile(`^(.*/)?(app|k8s-app|name|instance|component|release)$`)
 	applicationKey = regexp.MustCompile(`^(app|k8s-app|app\.kubernetes\.io/name)$`)
+	roleKey        = regexp.MustCompile(`(?i)(role|type)$`)
 	placeKey       = regexp.MustCompile(`(?i)^(.*[/._-])?(node|host|zone|region|rack)(-?name)?$`)
 )
 
@@ -91,7 +98,9 @@ type pod struct {
 	usable  set // not ignored
 	trusted set // nothing in the pod itself speaks against them
 	naming  set
-	kept    set // by Options.Keep
+	kept    set // by Options.Keep or Options.Narrow
+	fixed   set // those of its owner's selector, which never change
+	roles   set // what tells it from other pods of its application
 
 	group *group
 }
@@ -102,10 +111,30 @@ func newPod(given Pod, o Options) *pod {
 	p.Name = cmp.Or(p.Name, p.ownerName)
 
 	p.usable = set(p.Labels).where(func(key, _ string) bool { return !o.Ignores(key) })
-	p.kept = p.usable.where(func(key, _ string) bool { return slices.Contains(o.Keep, key) })
+	p.fixed = p.usable.where(set(p.OwnerSelector).has)
+	p.kept = p.usable.where(func(key, value string) bool {
+		return slices.Contains(o.Keep, key) || (o.Narrow && p.fixed.has(key, value))
+	})
 	p.trusted = p.usable.where(func(key, value string) bool { return p.kept.has(key, value) || !p.mayChange(key, value) })
 	p.naming = p.trusted.where(p.isNaming)
+	p.roles = p.usable.where(p.isRole)
 	return p
+}
+
+// isRole reports whether a label says what the pod does, for as long as it runs. A controller that has no template may
+// make pods of several roles, such as a manager and its workers.
+func (p *pod) isRole(key, value string) bool {
+	if p.fixed.has(key, value) {
+		return !placeKey.MatchString(key)
+	}
+
+	isPassing := slices.ContainsFunc(words(value), func(word string) bool { return slices.Contains(stateWords, word) })
+	return p.Owner != "" && !p.hasTemplate() && roleKey.MatchString(key) && p.trusted.has(key, value) && !isPassing
+}
+
+// roleOf returns a value without the words that only tell shards, or the twins of a release, apart.
+func roleOf(value string) string {
+	return strings.Join(slices.DeleteFunc(words(value), func(word string) bool { return isSerial(word) || slices.Contains(trackWords, word) }), "-")
 }
 
 // hasTemplate reports whether the owner is one of Kubernetes' own, whose pods are all alike.

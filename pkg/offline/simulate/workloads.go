@@ -5,7 +5,8 @@ import "strings"
 // Workload is a Deployment, a Job or the like, which is a further name for its pods.
 type Workload struct {
 	Namespace, Kind, Name string
-	Pods                  []string // namespace/name of those that run; at least one
+	Pods                  []string          // namespace/name of those that run; at least one
+	Selector              map[string]string // the matchLabels of its own selector; nil: not known
 }
 
 // String returns the full name as people write it: NAMESPACE/KIND/NAME.
