@@ -23,6 +23,11 @@ type Region struct {
 // String prints "10.0.0.0/8 except 10.1.0.0/16, 10.2.0.0/16".
 func (r Region) String() string { return r.Prefix.String() + r.exceptions() }
 
+// Holds reports whether an address is in Prefix and in no Except.
+func (r Region) Holds(a netip.Addr) bool {
+	return r.Prefix.Contains(a) && !slices.ContainsFunc(r.Except, func(p netip.Prefix) bool { return p.Contains(a) })
+}
+
 func (r Region) exceptions() string {
 	if len(r.Except) == 0 {
 		return ""

@@ -27,6 +27,7 @@ type column struct {
 	cells    []cell
 	group    *group // nil for a Service or an Ingress
 	keys     [families]portKey
+	end      portKey // of a range; otherwise 0
 }
 
 func (c column) limited() bool {
@@ -110,7 +111,9 @@ func (t *tabulator) columnsOf(to *group) (out []column) {
 		return out
 	}
 	for _, r := range singledOut(links, func(row int) bool { return ports == nil || t.rows[row].outside }) {
-		add(newColumn(links, r.String(), [families]portKey{r.first, r.first}))
+		c := newColumn(links, r.String(), [families]portKey{r.first, r.first})
+		c.end = r.end
+		add(c)
 	}
 	if ports == nil {
 		name := "all"

@@ -22,6 +22,8 @@ type Query struct {
 	Ports []target.Port
 	// MarkUncertain asks a table for Row.Uncertain.
 	MarkUncertain bool
+	// KeepCells lets a table answer Table.Cell.
+	KeepCells bool
 }
 
 // Prefix returns the destination if it is an address or a CIDR.
@@ -97,7 +99,7 @@ func newGrouping(q Query, plain bool, clusters ...*Cluster) *grouping {
 	if plain {
 		return g
 	}
-	g.addEntities(member{networks: pools{pool4, pool6}})
+	g.addEntities(ownMember)
 	if clusters[0].world.isMesh() {
 		for _, peer := range clusters[0].world.members[1:] {
 			g.addEntities(peer)
@@ -174,14 +176,10 @@ func (g *grouping) addNamed(names [2]string, plain bool) {
 	}
 }
 
-// entityPrefix begins the name of an entity of which the folder has no member.
-const entityPrefix = "entity:"
-
 // addEntities adds an end for each entity of a cluster that a rule selects and that no host stands
 // for. Like a pod without an address, it counts as a part of the pools.
 func (g *grouping) addEntities(m member) {
-	for _, id := range []identity.NumericIdentity{identity.ReservedRemoteNode, identity.ReservedKubeAPIServer,
-		identity.ReservedIngress, identity.ReservedUnmanaged, identity.ReservedHealth, identity.ReservedInit} {
+	for _, id := range entities {
 		selected := slices.ContainsFunc(g.clusters, func(c *classifier) bool { return c.matching[id] != nil })
 		present := slices.ContainsFunc(g.clusters[0].world.Hosts, func(h Host) bool {
 			return g.clusters[0].world.peerOf(h.Name) == m.suffix && !slices.ContainsFunc(g.clusters, func(c *classifier) bool {
@@ -192,11 +190,10 @@ func (g *grouping) addEntities(m member) {
 		if !selected || present {
 			continue
 		}
-		who, _ := identity.LabelsOfReserved(id)
 		key := groupKey{kin: entityPrefix, source: true, destination: [families]bool{g.To == "", g.To == ""}}
 		for i, c := range g.clusters {
-			for f, pool := range m.networks {
-				key.classes[i][f] = c.classOf(c.locate(pool.Addr(), End{Labels: who, Cluster: m.suffix}))
+			for f, e := range c.entityEnds(id, m) {
+				key.classes[i][f] = c.classOf(e)
 			}
 		}
 		to := g.group(key)

@@ -44,6 +44,8 @@ type Table struct {
 	Destinations []string `json:"destinations"`
 	// Family is "IPv4/IPv6", in the order of the letters of a cell, or the one family of a lab's table.
 	Family string `json:"family"`
+
+	layout *layout // with Query.KeepCells
 }
 
 // Row is a source with one cell per column. A cell is a letter, or "./I" (IPv4/IPv6) if
@@ -144,6 +146,7 @@ func (t tabulator) table(rows, destinations []*group) (Table, error) {
 		out.Columns = append(out.Columns, strings.TrimSuffix(c.to+":"+c.port, ":"))
 		out.Destinations = append(out.Destinations, c.to)
 	}
+	firstRow := len(shown) // the sources follow the destinations
 	worldRow := slices.IndexFunc(rows, (*group).isWorld)
 	for i, from := range rows {
 		needed := func(c column) bool { return c.cells[i] != blank }
@@ -167,6 +170,9 @@ func (t tabulator) table(rows, destinations []*group) (Table, error) {
 	}
 	if t.clusters[0].judgesNodes {
 		t.note("the cells of nodes leave out the built-in host rule; weir policy explain shows it")
+	}
+	if t.KeepCells {
+		out.layout = &layout{rows: shown[firstRow:], destinations: shown[:firstRow], columns: t.columns, groups: t.groups, cluster: t.clusters[0].Cluster}
 	}
 	out.Groups = t.legend(shown)
 	out.Notes = append([]string{}, t.notes...)

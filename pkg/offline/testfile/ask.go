@@ -29,7 +29,7 @@ func (c cluster) ask(q target.Question) (target.Result, error) {
 	c.followFrontends(result.Answers, c.serviceOf(q))
 	for i, a := range result.Answers {
 		if a.Explanation.Verdict == types.Allow {
-			result.Answers[i].Gateway = c.Gateway(c.End(a.From.Addr), c.End(a.To.Addr))
+			result.Answers[i].Gateway = c.Gateway(c.endOf(a.From), c.endOf(a.To))
 		}
 	}
 	return result, err
@@ -73,9 +73,20 @@ func (c cluster) Split(within []netip.Prefix) ([]target.Region, []netip.Addr) {
 	return c.GatewayRegions(within), c.Stated()
 }
 
+// endOf finds an end by its address. An entity has none of its own.
+func (c cluster) endOf(e target.End) simulate.End {
+	members, _ := c.Entity(e.Name)
+	for _, member := range members {
+		if member.Addr == e.Addr {
+			return member
+		}
+	}
+	return c.End(e.Addr)
+}
+
 func (c cluster) Question(from, to target.End) (*policy.Index, explain.Question) {
 	end := func(e target.End) simulate.End {
-		out := c.End(e.Addr)
+		out := c.endOf(e)
 		if e.Network != "" {
 			out.HostPod = e.Name
 		}

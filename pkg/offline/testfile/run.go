@@ -168,6 +168,9 @@ func ends(c *simulate.Cluster, name string) ([]simulate.End, error) {
 	if !ok {
 		found, ok = c.HostPod(name)
 	}
+	if !ok {
+		found, ok = c.Entity(name)
+	}
 	if ok && len(found) == 0 {
 		found = apiServersOn(c, name)
 	}
