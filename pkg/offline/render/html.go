@@ -21,6 +21,7 @@ const page = `<!DOCTYPE html>
 body { font: 13px monospace; color: #1f2328; background: white }
 th { position: sticky; background: white; font-weight: normal; text-align: left; white-space: nowrap }
 thead th { top: 0; vertical-align: bottom; z-index: 1 }
+thead th:first-child { left: 0; z-index: 2 }
 thead span { writing-mode: vertical-rl; rotate: 180deg }
 tbody th { left: 0; padding-right: 1em }
 tbody tr:hover { font-weight: bold; outline: 1px solid }
