@@ -24,6 +24,7 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/offline/replay"
 	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/pkg/offline/suggest"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/oracle"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -212,7 +213,7 @@ func (r repair) byUI(t require.TestingT) (files map[string]string, warnings stri
 	})
 	require.NoError(t, err)
 
-	found, err := remedy.For(x)
+	found, err := remedy.For(x, suggest.Surroundings{})
 	require.NoError(t, err)
 	return r.withFile(found.YAML), strings.Join(slices.Concat(found.Obstacles, found.Notes), "\n")
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/hubble/wire"
 	"github.com/weirnet/weir/pkg/offline/replay"
+	"github.com/weirnet/weir/pkg/offline/suggest"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 )
 
@@ -288,7 +289,7 @@ func TestARepairInACoarseNamespaceNamesTheClientsNamespace(t *testing.T) {
 			})
 			require.NoError(s, err)
 
-			found, err := remedy.For(x)
+			found, err := remedy.For(x, suggest.Surroundings{})
 			require.NoError(s, err)
 			write(s.T, "policies/data/remedy.yaml", found.YAML)
 			return strings.Join(found.Notes, "\n")

@@ -105,7 +105,7 @@ func (a *app) serveFolderUI(ctx context.Context, o uiOptions, s *uiSources, path
 
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	view := &folderview.View{Read: func() (folderview.Input, error) {
+	view := &folderview.View{Path: path, Read: func() (folderview.Input, error) {
 		in, err := s.readFolder(path)
 		if errors.Is(err, repo.ErrEndless) {
 			stop(err)

@@ -9,11 +9,10 @@ import (
 )
 
 // Replace returns a copy of the folder in which the policies of a YAML text replace the
-// policy kind/namespace/name, and those with their own names. Policies without a namespace
-// get that of the replaced one. It fails if the folder lacks that policy or the text is wrong.
+// policy kind/namespace/name, and those with their own names. As in a file, a policy without a namespace
+// is in "default". It fails if the folder lacks that policy or the text is wrong.
 func (f *Folder) Replace(id string, text []byte) (*Folder, error) {
-	at := slices.IndexFunc(f.Sketch.Policies, func(p *policytypes.Policy) bool { return p.Resource.ID() == id })
-	if at < 0 {
+	if !slices.ContainsFunc(f.Sketch.Policies, func(p *policytypes.Policy) bool { return p.Resource.ID() == id }) {
 		return nil, fmt.Errorf("%s does not hold the policy %s; give the folder that does", f.Path, id)
 	}
 	docs, err := k8s.Split(text, "draft")
@@ -23,7 +22,6 @@ func (f *Folder) Replace(id string, text []byte) (*Folder, error) {
 	replaced := map[string]bool{id: true}
 	objects := make([]k8s.Object, len(docs))
 	for i, d := range docs {
-		d.DefaultNamespace = f.Sketch.Policies[at].Resource.Namespace
 		if objects[i], err = d.Policy(); err != nil {
 			return nil, err
 		}

@@ -20,7 +20,7 @@
 // # Neighbours
 //
 // cli/cmd gives it the parser of filters, the comparison of policies and the unapplied files. test/hubble
-// runs browser.test.js, layout.test.js and map.test.js in Chromium.
+// runs the files *.test.js in Chromium.
 //
 // # Rules
 //

@@ -5,22 +5,20 @@ import (
 	"net/http"
 
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
+	"github.com/weirnet/weir/internal/offline/remedy"
 )
 
 // folder is a source of verdicts without flows.
 type folder interface {
 	// Table returns a value whose JSON is the Folder of page/cells.js.
 	Table() (any, error)
-	Explain(cell string) (*flowv1.ExplainResponse, error)
-}
-
-// draftJudge is a folder that gives the verdict of a cell with further policies.
-type draftJudge interface {
-	Try(cell, draft string) (verdict string, err error)
+	// Stamp changes when Table may give another answer.
+	Stamp() string
+	Explain(cell string) (*flowv1.ExplainResponse, remedy.Remedy, error)
 }
 
 // table answers with the table of the folder, or with null if the page shows flows.
-// The page asks this once when it loads, so it is the time to read files again.
+// The page asks this when it loads or the stamp has changed, so it is the time to read files again.
 func (p *Page) table(w http.ResponseWriter, _ *http.Request) {
 	p.unapplied.current.Store(false)
 
@@ -35,4 +33,16 @@ func (p *Page) table(w http.ResponseWriter, _ *http.Request) {
 
 	text, err := json.Marshal(table)
 	reply(w, "application/json", text, err)
+}
+
+func (p *Page) stamp(w http.ResponseWriter, _ *http.Request) {
+	reply(w, "text/plain; charset=utf-8", []byte(p.Folder.Stamp()), nil)
+}
+
+func (p *Page) explainCell(name string) ([]byte, error) {
+	x, offered, err := p.Folder.Explain(name)
+	if err != nil {
+		return nil, err
+	}
+	return withFields(x, map[string]any{"seen": "", "remedy": offered})
 }

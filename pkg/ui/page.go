@@ -75,6 +75,8 @@ func (p *Page) routes() http.Handler {
 		mux.HandleFunc("GET /api/unapplied", p.unappliedEffects)
 		mux.HandleFunc("GET /api/stream", p.stream)
 		mux.HandleFunc("POST /api/diff", p.diff)
+	} else {
+		mux.HandleFunc("GET /api/stamp", p.stamp)
 	}
 	return mux
 }

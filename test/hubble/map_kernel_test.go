@@ -82,7 +82,7 @@ func serve(t *testing.T, ns lab.Netns, flows []flow.Flow) site {
 	return serveWith(t, ns, flows, func(s *server.Server) transport.Services { return struct{ transport.Services }{s} }) // without a history
 }
 
-func serveWith(t *testing.T, ns lab.Netns, flows []flow.Flow, services func(*server.Server) transport.Services) (s site) {
+func serveWith(t *testing.T, ns lab.Netns, flows []flow.Flow, services func(*server.Server) transport.Services, flags ...string) (s site) {
 	agent := &server.Server{Flows: ring.NewOf(&flow.Origin{Node: "n1"}, len(flows)), Agent: withoutPods{}, Socket: "@" + rand.Text()}
 	for _, f := range flows {
 		agent.Flows.Put(f)
@@ -93,7 +93,7 @@ func serveWith(t *testing.T, ns lab.Netns, flows []flow.Flow, services func(*ser
 	go func() {
 		_ = transport.Serve(t.Context(), l, "", transport.Handler(services(agent)), slog.New(slog.DiscardHandler))
 	}()
-	s.URL = background(t, ns, "weir", "ui", "--server=unix://"+agent.Socket).url()
+	s.URL = background(t, ns, "weir", append([]string{"ui", "--server=unix://" + agent.Socket}, flags...)...).url()
 	return s
 }
 

@@ -10,7 +10,8 @@
 // # Rules
 //
 // A cell may stand for many pods, addresses and ports. Its explanation is about one
-// connection that has the cell's verdict.
+// connection that has the cell's verdict, and its remedy is for all of them. All answers are about the
+// files as the last Table has read them. The page watches Stamp, and asks for a new table when that changes.
 //
 // # Try it
 //

@@ -1,7 +1,6 @@
 package folderview
 
 import (
-	"os"
 	"strings"
 
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
@@ -10,16 +9,11 @@ import (
 	"github.com/weirnet/weir/pkg/hubble/wire"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/target"
 )
-
-// maxFile is the size of the largest file of which a panel shows a part.
-const maxFile = 16 << 20
 
 // response describes a connection by its flow: that of the first end that denies it, or else
 // that of the last end at which a rule allows it.
-func (v *View) response(a target.Answer) *flowv1.ExplainResponse {
-	e := a.Explanation
+func (r *reading) response(e explain.Explanation) *flowv1.ExplainResponse {
 	j := e.Egress
 	if j == nil || (j.Verdict == types.Allow && e.Ingress != nil && e.Ingress.Rule.Ref.Kind != types.KindNotIsolated) {
 		j = e.Ingress
@@ -32,8 +26,8 @@ func (v *View) response(a target.Answer) *flowv1.ExplainResponse {
 		Direction:   j.Direction,
 		Protocol:    e.Proto,
 		Ref:         &ref,
-		Source:      v.peer(e.From),
-		Destination: v.peer(e.To),
+		Source:      r.peer(e.From),
+		Destination: r.peer(e.To),
 	}
 	if e.Proto.IsICMP() {
 		f.ICMPType = uint8(e.Port)
@@ -48,10 +42,10 @@ func (v *View) response(a target.Answer) *flowv1.ExplainResponse {
 
 	rule := wire.Rule(ref)
 	if ref.Kind == types.KindPolicy {
-		rule.Policies = append(rule.Policies, policyWithText(ref.Resource))
+		rule.Policies = append(rule.Policies, r.policyWithText(ref.Resource))
 	}
-	for _, r := range ref.Isolated {
-		rule.Policies = append(rule.Policies, policyWithText(r))
+	for _, isolating := range ref.Isolated {
+		rule.Policies = append(rule.Policies, r.policyWithText(isolating))
 	}
 
 	out := &flowv1.ExplainResponse{
@@ -67,8 +61,12 @@ func (v *View) response(a target.Answer) *flowv1.ExplainResponse {
 	return out
 }
 
-func (v *View) peer(p explain.Peer) flow.Peer {
-	known := v.cluster.End(p.Addr)
+func (r *reading) peer(p explain.Peer) flow.Peer {
+	if ends, isEntity := r.Cluster.Entity(p.Name); isEntity {
+		return flow.Peer{End: &flow.End{Identity: ends[0].Identity, Labels: ends[0].Labels}}
+	}
+
+	known := r.Cluster.End(p.Addr)
 	end := &flow.End{Identity: known.Identity, Labels: known.Labels, Names: p.Names}
 	if end.Namespace() == "" {
 		return flow.Peer{End: end, Addr: p.Addr}
@@ -78,15 +76,15 @@ func (v *View) peer(p explain.Peer) flow.Peer {
 }
 
 // policyWithText adds the document that begins at the policy's line, if that is in a file.
-func policyWithText(r types.Resource) *flowv1.Policy {
-	p := &flowv1.Policy{Kind: r.Kind, Namespace: r.Namespace, Name: r.Name, File: wire.Printable(r.File), Line: uint32(r.Line)}
-	if info, err := os.Stat(r.File); err != nil || !info.Mode().IsRegular() || info.Size() > maxFile || r.Line < 1 {
+func (r *reading) policyWithText(at types.Resource) *flowv1.Policy {
+	p := &flowv1.Policy{Kind: at.Kind, Namespace: at.Namespace, Name: at.Name, File: wire.Printable(at.File), Line: uint32(at.Line)}
+	text := r.texts[at.File]
+	if text == "" || at.Line < 1 {
 		return p
 	}
 
-	text, err := os.ReadFile(r.File)
-	if lines := strings.SplitN(string(text), "\n", r.Line); err == nil && len(lines) == r.Line {
-		document, _, _ := strings.Cut(lines[r.Line-1], "\n---")
+	if lines := strings.SplitN(text, "\n", at.Line); len(lines) == at.Line {
+		document, _, _ := strings.Cut(lines[at.Line-1], "\n---")
 		p.Yaml = strings.ToValidUTF8(document, "?")
 		p.YamlLine = p.Line
 	}

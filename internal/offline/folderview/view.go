@@ -1,6 +1,7 @@
 package folderview
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -8,10 +9,11 @@ import (
 	"sync"
 
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
+	"github.com/weirnet/weir/internal/offline/remedy"
 	"github.com/weirnet/weir/internal/offline/summary"
-	"github.com/weirnet/weir/internal/why/rejudge"
+	"github.com/weirnet/weir/pkg/hubble/wire"
+	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/offline/simulate"
-	"github.com/weirnet/weir/pkg/offline/testfile"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/target"
@@ -28,11 +30,18 @@ type Input struct {
 
 // View is safe for concurrent use.
 type View struct {
+	Path string // whose files Stamp looks at
 	Read func() (Input, error)
 
-	mu      sync.Mutex
-	cluster *simulate.Cluster // of the last Table that succeeded, like table
-	table   simulate.Table
+	mu   sync.Mutex
+	last *reading // of the last Table that succeeded
+}
+
+// reading is the folder at one time.
+type reading struct {
+	remedy.Directory
+	table simulate.Table
+	texts map[string]string // of the files with policies
 }
 
 // Table reads the folder again and returns its table, with what was left out, for JSON.
@@ -40,10 +49,12 @@ func (v *View) Table() (any, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
+	stamp := v.Stamp() // first, so that an edit during the reading changes it
 	f, err := v.Read()
 	if err != nil {
 		return nil, err
 	}
+	texts := readPolicyFiles(f.Sketch)
 
 	world, err := f.Sketch.World()
 	if err != nil {
@@ -54,113 +65,121 @@ func (v *View) Table() (any, error) {
 		return nil, err
 	}
 
-	tables, err := cluster.Tables(simulate.Query{MarkUncertain: true}, f.Sketch.Ports())
+	ports := f.Sketch.Ports()
+	tables, err := cluster.Tables(simulate.Query{MarkUncertain: true, KeepCells: true}, ports)
 	if err != nil {
 		return nil, fmt.Errorf("%w (flags of weir policy table)", err)
 	}
 
-	v.cluster = cluster
-	v.table = tables[0]
-	return map[string]any{"path": f.Path, "summary": summary.Of(cluster, f.RemoteReleases), "table": v.table, "unread": append([]string{}, f.Unread...)}, nil
+	v.last = &reading{remedy.Directory{Sketch: f.Sketch, Cluster: cluster}, tables[0], texts}
+	return map[string]any{
+		"path":      f.Path,
+		"stamp":     stamp,
+		"summary":   summary.Of(cluster, f.RemoteReleases),
+		"table":     tables[0],
+		"portNames": portNames(tables[0], ports),
+		"nodes":     nodeNames(tables[0], cluster),
+		"unread":    append([]string{}, f.Unread...),
+	}, nil
 }
 
-// Explain explains the cell "ROW>COLUMN" of the last table.
-func (v *View) Explain(cell string) (*flowv1.ExplainResponse, error) {
+// Explain explains one connection of the cell "ROW>COLUMN" of the last table. If the families differ, it is a denied one,
+// unless ">IPv4" or ">IPv6" follows. The remedy is for the whole cell, and empty if that connection is allowed.
+func (v *View) Explain(name string) (*flowv1.ExplainResponse, remedy.Remedy, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	_, a, err := v.example(cell)
-	if err != nil {
-		return nil, err
+	r := v.last
+
+	from, rest, _ := strings.Cut(name, ">")
+	to, family, _ := strings.Cut(rest, ">")
+	row := slices.IndexFunc(r.table.Rows, func(r simulate.Row) bool { return r.Name == from })
+	column := slices.Index(r.table.Columns, to)
+	if row < 0 || column < 0 || r.table.Rows[row].Cells[column] == string(simulate.Nothing) {
+		return nil, remedy.Remedy{}, errors.New("the table has no such cell any more; choose another one")
 	}
-	return v.response(a), nil
+
+	cell := r.table.Cell(row, column)
+	examples := r.Cluster.Examples(cell)
+	if len(examples) == 0 {
+		return nil, remedy.Remedy{}, fmt.Errorf("this cell has no example; ask for a connection with: weir policy explain %s %s PORT", from, cell.To.Name)
+	}
+
+	shown := chooseExample(examples, family)
+	x := r.response(shown)
+	if cell.From.Blocks != nil || cell.To.Blocks != nil { // the changes would name the example's address, which is made up
+		x.Changes = nil
+	}
+	if shown.Verdict == types.Allow {
+		return x, remedy.Remedy{}, nil
+	}
+
+	var verdicts []*flowv1.Judgement
+	for _, e := range examples {
+		verdicts = append(verdicts, wire.Judgements(e)...)
+	}
+	offered, err := r.ForCell(cell, verdicts)
+	return x, offered, err
 }
 
-// Try returns the verdict of the connection that Explain has chosen, with the policies of a draft added.
-func (v *View) Try(cell, draft string) (string, error) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	_, a, err := v.example(cell)
-	if err != nil {
-		return "", err
+// chooseExample returns that of a family, or else the first denied one, or else the first.
+func chooseExample(examples []explain.Explanation, family string) explain.Explanation {
+	i := slices.IndexFunc(examples, func(e explain.Explanation) bool { return family != "" && e.From.Addr.Is4() == (family == target.IPv4) })
+	if i < 0 {
+		i = slices.IndexFunc(examples, func(e explain.Explanation) bool { return e.Verdict != types.Allow })
 	}
-	return rejudge.WithDraft(a.Explanation, draft, a.Explanation.To.Names)
+	return examples[max(i, 0)]
 }
 
-// example finds a connection that has the verdict of a cell.
-func (v *View) example(cell string) (q target.Question, found target.Answer, err error) {
-	from, to, _ := strings.Cut(cell, ">")
-	row := slices.IndexFunc(v.table.Rows, func(r simulate.Row) bool { return r.Name == from })
-	column := slices.Index(v.table.Columns, to)
-	if row < 0 || column < 0 {
-		return q, found, errors.New("the table has no such cell any more; choose another one")
-	}
-
-	sources, destinations := v.members(from), v.members(v.table.Destinations[column])
-	q = target.Question{From: sources[0], To: destinations[0]}
-	if q.From == q.To {
-		q.To = destinations[len(destinations)-1]
-	}
-	if name, ok := strings.CutPrefix(q.To, "fqdn:"); ok {
-		q.To = strings.NewReplacer("**", "any", "*", "any").Replace(name)
-		v.cluster.AssumeName(q.To)
-	}
-
-	letters := v.table.Rows[row].Cells[column]
-	if denied := strings.Trim(letters, "./R"); denied != "" { // of two families, the denied one
-		letters = denied
-	}
-
-	for _, q.Port = range examplePorts(strings.TrimPrefix(to, v.table.Destinations[column]+":")) {
-		result, err := testfile.Ask(v.cluster, q)
-		if err != nil {
-			return q, found, err
-		}
-		for _, a := range result.Answers {
-			if a.Judged() && strings.IndexByte(strings.ReplaceAll(letters, "R", "."), letter(a.Explanation)) >= 0 {
-				return q, a, nil
+// portNames returns for each column a name by which a member declares the port, or "".
+func portNames(t simulate.Table, declared func(name string) []simulate.Port) []string {
+	byColumn := map[string]string{}
+	members := membersOf(t)
+	for _, to := range slices.Compact(slices.Clone(t.Destinations)) {
+		for _, member := range members(to) {
+			for _, p := range declared(member) {
+				column := to + ":" + target.Port{Number: p.Port, Proto: p.Proto}.String()
+				byColumn[column] = cmp.Or(byColumn[column], p.Name)
 			}
 		}
 	}
-	return q, found, fmt.Errorf("this cell stands for many connections; ask for one with: weir policy explain %s %s PORT", q.From, q.To)
+
+	names := make([]string, len(t.Columns))
+	for i, column := range t.Columns {
+		names[i] = byColumn[column]
+	}
+	return names
 }
 
-// members returns the ends behind a name of the table.
-func (v *View) members(name string) (out []string) {
-	i := slices.IndexFunc(v.table.Groups, func(g simulate.Group) bool { return g.Name == name })
-	if i < 0 {
+// nodeNames returns those rows and destinations that are nodes or API servers.
+func nodeNames(t simulate.Table, c *simulate.Cluster) []string {
+	names := slices.Clone(t.Destinations)
+	for _, r := range t.Rows {
+		names = append(names, r.Name)
+	}
+	slices.Sort(names)
+
+	members := membersOf(t)
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool {
+		first, _, _ := strings.Cut(members(name)[0], "[") // one address of it
+		ends, isHost := c.Ends(first)
+		if !isHost {
+			ends, _ = c.Entity(first)
+		}
+		return len(ends) == 0 || !slices.ContainsFunc([]string{labels.NameHost, labels.NameRemoteNode, labels.NameKubeAPIServer}, ends[0].Labels.HasReserved)
+	})
+}
+
+// membersOf returns a function that tells the ends behind a name of the table.
+func membersOf(t simulate.Table) func(name string) []string {
+	groups := map[string][]string{}
+	for _, g := range t.Groups {
+		groups[g.Name] = g.Members
+	}
+
+	return func(name string) []string {
+		if members, isGroup := groups[name]; isGroup {
+			return members
+		}
 		return []string{name}
 	}
-	for _, m := range v.table.Groups[i].Members {
-		m, _, _ = strings.Cut(m, " (except")
-		out = append(out, m)
-	}
-	return out
-}
-
-// examplePorts returns ports that may belong to a column, the more usual ones first.
-func examplePorts(column string) []string {
-	column, _, _ = strings.Cut(column, ",")
-	numbers, proto, single := strings.Cut(column, "/")
-	first, last, _ := strings.Cut(numbers, "-")
-	switch {
-	case strings.Contains(column, "ICMP"):
-		return []string{"ICMP"}
-	case !single: // "all" or "other"
-		return []string{"443", "8443", "65535", "65535/UDP", "65535/SCTP"}
-	case first == "*":
-		first = "443"
-	case first == "0":
-		first = last
-	}
-	return []string{first + "/" + proto}
-}
-
-func letter(e explain.Explanation) byte {
-	verdict := func(j *explain.Judgement) types.Verdict {
-		if j == nil {
-			return types.Allow
-		}
-		return j.Verdict
-	}
-	return simulate.Letter(verdict(e.Egress), verdict(e.Ingress))
 }

@@ -26,10 +26,22 @@ type Remedy struct {
 	YAML      string   `json:"yaml,omitempty"`
 	Obstacles []string `json:"obstacles,omitempty"` // why no added policy helps; there is no YAML then
 	Notes     []string `json:"notes,omitempty"`     // about the YAML
+	Others    []Other  `json:"others,omitempty"`    // only for a cell
 }
 
+// Other is connections outside a cell whose verdict the YAML changes too.
+type Other struct {
+	From    []string `json:"from"`
+	To      []string `json:"to"`
+	Ports   string   `json:"ports"`
+	Family  string   `json:"family,omitempty"`
+	Verdict string   `json:"verdict"` // see simulate.Outcome
+}
+
+const staysDenied = "A policy for this connection was tried, and it would stay denied. See the matching rules below."
+
 // For returns the remedy for an explained flow.
-func For(x *flowv1.ExplainResponse) (r Remedy, err error) {
+func For(x *flowv1.ExplainResponse, around suggest.Surroundings) (r Remedy, err error) {
 	var e gen.Event
 	if err := json.Unmarshal([]byte(x.Event), &e); err != nil {
 		return r, fmt.Errorf("reading the flow: %w", err)
@@ -49,7 +61,7 @@ func For(x *flowv1.ExplainResponse) (r Remedy, err error) {
 			r.Notes = append(r.Notes, engineNotes(j)...)
 			continue
 		}
-		text, notes, err := allow(e, j)
+		text, notes, err := allow(e, j, around)
 		if err != nil {
 			r.Obstacles = append(r.Obstacles, fmt.Sprintf("At %s, %s.", j.Direction, err))
 		}
@@ -80,7 +92,7 @@ func For(x *flowv1.ExplainResponse) (r Remedy, err error) {
 func (r Remedy) Judged(verdict string) Remedy {
 	switch verdict {
 	case whytext.Deny:
-		return Remedy{Obstacles: []string{"A policy for this connection was tried, and it would stay denied. See the matching rules below."}}
+		return Remedy{Obstacles: []string{staysDenied}}
 	case "":
 		r.Notes = append(r.Notes, "the agent could not try this policy, so check it with weir why once it is applied")
 	}
@@ -106,25 +118,14 @@ func judgements(x *flowv1.ExplainResponse, e gen.Event) []*flowv1.Judgement {
 }
 
 // allow returns the policy for one end that denies, or the reason why there is none.
-func allow(e gen.Event, j *flowv1.Judgement) (text []byte, notes []string, err error) {
-	kind := gen.RuleKind(j.Rule.GetKind())
-	if j.Direction != string(e.Direction) && kind != gen.RulePolicy { // this end has no rules for requests
+func allow(e gen.Event, j *flowv1.Judgement, around suggest.Surroundings) (text []byte, notes []string, err error) {
+	if j.Direction != string(e.Direction) && gen.RuleKind(j.Rule.GetKind()) != gen.RulePolicy { // this end has no rules for requests
 		e.Type, e.L7 = gen.EventDrop, gen.FlowRequest{}
 	}
 
-	switch {
-	case !e.Destination.AnswerExpired.IsZero():
-		return nil, nil, errors.New("a rule allows the name, but its DNS answer has expired; let the client look it up again, or raise dns-min-ttl")
-	case kind == gen.RuleDefaultDeny, kind == gen.RuleModeAlways, kind == gen.RuleEndpointAlways:
-	case kind == gen.RulePolicy && e.Type == gen.EventL7: // rules for requests only allow
-	case kind == gen.RulePolicy && j.Baseline:
-		notes = []string{"it overrides the Baseline rule " + j.Rule.Text}
-	case kind == gen.RulePolicy:
-		return nil, nil, fmt.Errorf("the deny rule %s decides; narrow or remove that rule", j.Rule.Text)
-	case kind == "":
-		return nil, nil, errors.New("the rule that decided is not known any more; choose a newer flow")
-	default:
-		return nil, nil, fmt.Errorf("no missing rule is the cause: %s", j.Rule.Text)
+	notes, err = cause(e, j)
+	if err != nil {
+		return nil, nil, err
 	}
 
 	dir := types.Egress
@@ -135,13 +136,33 @@ func allow(e gen.Event, j *flowv1.Judgement) (text []byte, notes []string, err e
 	if j.NamespacePolicy != nil && e.Source.Pod != "" {
 		suggested, err = suggest.AllowNamespace(e, subjectOf(j.NamespacePolicy))
 	} else {
-		suggested, err = suggest.AllowBeside(e, dir, isolatingPolicies(j))
+		suggested, err = suggest.AllowBeside(e, dir, isolatingPolicies(j), around)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
 	text, err = yaml.Marshal(suggested.Objects[0].Value)
 	return text, append(notes, suggested.Notes...), err
+}
+
+// cause fails unless a denial comes from a missing rule. The notes say what an added rule overrides.
+func cause(e gen.Event, j *flowv1.Judgement) (notes []string, err error) {
+	kind := gen.RuleKind(j.Rule.GetKind())
+	switch {
+	case !e.Destination.AnswerExpired.IsZero():
+		return nil, errors.New("a rule allows the name, but its DNS answer has expired; let the client look it up again, or raise dns-min-ttl")
+	case kind == gen.RuleDefaultDeny, kind == gen.RuleModeAlways, kind == gen.RuleEndpointAlways:
+	case kind == gen.RulePolicy && e.Type == gen.EventL7: // rules for requests only allow
+	case kind == gen.RulePolicy && j.Baseline:
+		notes = []string{"it overrides the Baseline rule " + j.Rule.Text}
+	case kind == gen.RulePolicy:
+		return nil, fmt.Errorf("the deny rule %s decides; narrow or remove that rule", j.Rule.Text)
+	case kind == "":
+		return nil, errors.New("the rule that decided is not known any more; choose a newer flow")
+	default:
+		return nil, fmt.Errorf("no missing rule is the cause: %s", j.Rule.Text)
+	}
+	return notes, nil
 }
 
 // engineNotes warns of an end at which only a policy of another kind allows the connection.

@@ -10,6 +10,7 @@ import (
 
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/pkg/offline/suggest"
 )
 
 // The agent cannot judge these flows again. Package folderview tests those that it can.
@@ -27,7 +28,7 @@ func TestARecordedDenialGetsAPolicyOrTheReasonForNone(t *testing.T) {
 		`^{ \[At egress, .*host policy`:       func(e *gen.Event) { e.Source.Labels = []string{"reserved:host"} },
 		`^{ \[At egress, the deny rule`:       func(e *gen.Event) { e.Rule.Kind = gen.RulePolicy },
 		`^{ \[At egress, .*the tier Baseline`: func(e *gen.Event) { e.Rule.Kind, e.Rule.Policy.Kind = gen.RulePolicy, "ClusterNetworkPolicy" },
-		`^{ \[\] \[\]}`:                       func(e *gen.Event) { e.Reason = "invalid-packet" },
+		`^{ \[\] \[\] \[\]}`:                  func(e *gen.Event) { e.Reason = "invalid-packet" },
 	} {
 		e := gen.Event{Type: gen.EventDrop, Reason: "policy-default-deny", Direction: gen.DirectionEgress, Proto: "TCP", Rule: gen.Rule{Kind: gen.RuleDefaultDeny},
 			Source:      gen.EventPeer{IP: "10.0.0.1", Pod: "t/web", Labels: []string{namespace, "k8s:app=web", "k8s:helm.sh/chart=web-1"}},
@@ -35,7 +36,7 @@ func TestARecordedDenialGetsAPolicyOrTheReasonForNone(t *testing.T) {
 		change(&e)
 		text, err := json.Marshal(e)
 		require.NoError(t, err)
-		r, err := For(&flowv1.ExplainResponse{Event: string(text)})
+		r, err := For(&flowv1.ExplainResponse{Event: string(text)}, suggest.Surroundings{})
 		require.NoError(t, err)
 		require.Regexp(t, "(?s)"+want, fmt.Sprint(r))
 	}

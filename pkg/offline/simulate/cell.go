@@ -119,15 +119,20 @@ func (cell Cell) Ports() (ports []types.Port) {
 				}
 			case !proto.HasPorts():
 				return nil
-			case end-first == perProto:
+			case end-first == perProto, portRange{first, end}.isPortZero():
 				ports = append(ports, types.Port{Proto: proto})
-			default: // no rule can name the port 0
+			default:
 				ports = append(ports, types.Port{Proto: proto, Port: max(1, uint16(first)), End: uint16(end - 1)})
 			}
 			first = end
 		}
 	}
 	return ports
+}
+
+// isPortZero reports whether a range has only that port, which no rule can name but by all ports of its protocol.
+func (r portRange) isPortZero() bool {
+	return r.first.proto().HasPorts() && uint16(r.first) == 0 && r.end == r.first+1
 }
 
 // EndsOf returns an end for each address of a party's members, and one for each part of its blocks that policies tell apart.
@@ -255,10 +260,10 @@ func (cell Cell) opens(l link, f family) bool {
 	}
 
 	for r := range cutAt(l.cuts()) {
-		isPortZero := r.first.proto().HasPorts() && uint16(r.end) == 1 && r.end-r.first <= perProto
 		for _, own := range cell.ports.ranges {
-			first := max(r.first, own.first)
-			if first < min(r.end, own.end) && f.has(first) && !isPortZero && l.access(f, first) == none {
+			both := portRange{max(r.first, own.first), min(r.end, own.end)}
+			counts := both.first < both.end && f.has(both.first) && (both == own || !both.isPortZero())
+			if counts && l.access(f, both.first) == none {
 				return false
 			}
 		}

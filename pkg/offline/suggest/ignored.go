@@ -38,7 +38,7 @@ func (m *maker) noteUnremembered() {
 // selectorOptions returns the user's choices for the pods of a namespace or a group, those of earlier runs included.
 func (m *maker) selectorOptions(namespace string) selectors.Options {
 	ignored := slices.Concat(m.opts.IgnoreLabels, m.ignoredBefore[namespace])
-	return selectors.Options{Ignore: ignored, Keep: m.opts.KeepLabels}
+	return selectors.Options{Ignore: ignored, Keep: m.opts.KeepLabels, Narrow: m.narrowSelectors}
 }
 
 // noteIgnored lists the ignored keys that a pod has and the selector of its workload lacks.

@@ -188,11 +188,16 @@ func withPart(all []newPolicy, part subject, target placement.Target) []newPolic
 func (m *maker) policyFor(s subject, target placement.Target) any {
 	policy := m.policyOfRules(s, target.IsNetworkPolicy)
 	if plain, isPlain := policy.(*networkingv1.NetworkPolicy); isPlain {
-		plain.Spec.PodSelector = target.Selector(plain.Spec.PodSelector)
-		metav1.SetMetaDataAnnotation(&plain.ObjectMeta, otherengine.Supplements, target.Supplements)
-		m.note("%s", target.Note(types.Resource{Kind: k8s.KindNetworkPolicy, Namespace: s.namespace, Name: s.name}))
+		m.supplement(plain, target)
 	}
 	return policy
+}
+
+// supplement limits a new NetworkPolicy to the pods that another one isolates already.
+func (m *maker) supplement(p *networkingv1.NetworkPolicy, target placement.Target) {
+	p.Spec.PodSelector = target.Selector(p.Spec.PodSelector)
+	metav1.SetMetaDataAnnotation(&p.ObjectMeta, otherengine.Supplements, target.Supplements)
+	m.note("%s", target.Note(types.Resource{Kind: k8s.KindNetworkPolicy, Namespace: p.Namespace, Name: p.Name}))
 }
 
 // isNeededByEngine reports whether an earlier NetworkPolicy must stay beside the policy of another kind that replaces it.

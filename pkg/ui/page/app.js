@@ -1,9 +1,9 @@
 // The frame of the page: header, filter and the choice of the view.
 import { render } from "./lib/preact.js";
 import { useState } from "./lib/hooks.js";
-import { call, count, html, link, Pending, state, useAnswer, viewLink } from "./common.js";
+import { count, html, link, Pending, state, useAnswer, viewLink } from "./common.js";
 import { Endpoints } from "./endpoints.js";
-import { FolderView } from "./folder.js";
+import { CellPanel, FolderView, readFolder, watchFolder } from "./folder.js";
 import { MapView } from "./map.js";
 import { Menus } from "./menus.js";
 import { Policies } from "./policies.js";
@@ -14,7 +14,7 @@ document.documentElement.style.colorScheme = localStorage.theme ?? "";
 render(html`<${Pending} />`, document.body);
 
 // folder is null if the page shows flows.
-const folder = await call("table").then((r) => r.json(), (e) => ({ error: e.message }));
+let folder = await readFolder();
 const views = folder ? { table: "Table", map: "Map" } : { map: "Map", flows: "Flows", policies: "Policies", endpoints: "Endpoints" };
 
 function Status() {
@@ -54,7 +54,7 @@ function View({ view, now }) {
   const { filter = "", namespace = "", verdict = "", since = "", flow } = now;
   const panel = flow && html`<${Verdict} key=${flow} uuid=${flow} />`;
   if (folder?.error) return html`<main><${Pending} error=${folder.error} /></main>`;
-  if (folder) return html`<${FolderView} folder=${folder} view=${view} now=${now} />${panel}`;
+  if (folder) return html`<${FolderView} folder=${folder} view=${view} now=${now} />${flow && html`<${CellPanel} folder=${folder} flow=${flow} />`}`;
   if (view == "policies") return html`<${Policies} id=${now.policy} />`;
   if (view == "endpoints") return html`<${Endpoints} name=${now.endpoint} />`;
   const query = new URLSearchParams({ q: filter, namespace, verdict, since });
@@ -85,3 +85,10 @@ function show() {
 
 addEventListener("hashchange", show);
 show();
+
+if (folder) {
+  watchFolder(folder.stamp, (next) => {
+    folder = next;
+    show();
+  });
+}

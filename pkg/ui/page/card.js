@@ -38,6 +38,7 @@ export function hostClients(card, { hostNetwork }) {
 /** @type {(card: Card, level: Scope) => string} */
 function subtitle(card, level) {
   const { namespace = "", workload } = card.scope;
+  if (card.standsFor) return card.standsFor.map((name) => name.replace(`${level.namespace}/`, "")).join(", ");
   if (workload) return namespace == level.namespace ? "" : namespace;
 
   const isSummary = namespace.startsWith("(");

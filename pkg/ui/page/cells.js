@@ -6,11 +6,24 @@ import { holds } from "./graph.js";
  * @typedef {import("./graph.js").Workload} Workload
  * @typedef {{name: string, members: string[]}} Group
  * @typedef {{rows: {name: string, cells: string[], uncertain?: number[]}[], columns: string[], destinations: string[], groups: Group[], notes: string[]}} Table
- * @typedef {{path: string, summary: {title: string, lines: string[]}[], table: Table, unread: string[]}} Folder
+ * @typedef {object} Folder
+ * @property {string} path
+ * @property {string} stamp of its files when they were read
+ * @property {{title: string, lines: string[]}[]} summary
+ * @property {Table} table
+ * @property {string[]} portNames by column
+ * @property {string[]} nodes the rows and destinations that are nodes or API servers
+ * @property {string[]} unread
  * @typedef {{name: string, end: Workload, cells: string[], uncertain?: number[]}} Row
- * @typedef {{name: string, end: Workload, port: string, index: number}} Column
+ * @typedef {{name: string, end: Workload, port: string, portName: string, index: number}} Column
  * @typedef {{title: string, rows: Row[], columns: Column[]}} Block
  */
+
+/** The order of the letters of a cell whose families differ. */
+const families = ["IPv4", "IPv6"];
+
+/** @type {Record<string, string>} */
+export const meanings = { ".": "allowed", R: "some requests allowed", I: "denied at ingress", E: "denied at egress", B: "denied at both" };
 
 /**
  * No namespace has a dot or a colon, but every CIDR does.
@@ -21,24 +34,56 @@ export function endOf(name) {
   return pod ? { namespace: pod[1], name: pod[2] } : { namespace: "", name };
 }
 
-/** @type {(cell: string) => "allowed" | "denied" | undefined} */
-export const outcomeOf = (cell) => (cell == "." ? "allowed" : cell == "-" ? undefined : /[IEB]/.test(cell) ? "denied" : "allowed");
+/** @type {(letter: string) => "allowed" | "denied"} */
+export const outcomeOf = (letter) => ("IEB".includes(letter) ? "denied" : "allowed");
 
-/** @type {(row: Row, column: Column) => Edge} */
-export const edgeOf = (row, column) => ({
-  source: row.end, destination: column.end, port: column.port, outcome: outcomeOf(row.cells[column.index]) ?? "allowed", flow: `${row.name}>${column.name}`,
-});
+/** @type {(cell: string, verdict?: string) => boolean} whether any family has the verdict */
+export const matches = (cell, verdict) => cell != "-" && (!verdict || outcomeOf(cell[0]) == verdict || outcomeOf(cell[cell.length - 1]) == verdict);
 
-/** @type {(cell: string, verdict?: string) => boolean} */
-export const matches = (cell, verdict) => (verdict ? outcomeOf(cell) == verdict : cell != "-");
+/** @type {(row: Row, column: Column) => string} by which the server explains a cell */
+const cellName = (row, column) => `${row.name}>${column.name}`;
+
+/**
+ * Returns one edge, or one for each family if they differ.
+ * @type {(row: Row, column: Column) => (Edge & {letter: string, family?: string})[]}
+ */
+export function edgesOf(row, column) {
+  const letters = row.cells[column.index].split("/");
+  return letters.map((letter, i) => {
+    const family = letters.length > 1 ? families[i] : undefined;
+    return {
+      source: row.end,
+      destination: column.end,
+      port: column.port,
+      outcome: outcomeOf(letter),
+      flow: family ? `${cellName(row, column)}>${family}` : cellName(row, column),
+      note: [family, letter == "R" && "some requests"].filter(Boolean).join(", "),
+      letter,
+      family,
+    };
+  });
+}
+
+/** @type {(folder: Folder) => {rows: Row[], columns: Column[]}} */
+export function linesOf({ table, portNames, nodes }) {
+  const members = new Map(table.groups.map((g) => [g.name, g.members]));
+  const nodeNames = new Set(nodes);
+  const described = (/** @type {string} */ name) => ({ ...endOf(name), members: members.get(name), isNode: nodeNames.has(name) });
+
+  const rows = table.rows.map((r) => ({ ...r, end: described(r.name) }));
+  const columns = table.destinations.map((to, index) => {
+    const name = table.columns[index];
+    return { name, end: described(to), port: name.slice(to.length + 1), portName: portNames[index], index };
+  });
+  return { rows, columns };
+}
 
 /**
  * Returns the whole table, or its two parts about a namespace, without the rows and columns that lack the verdict.
- * @type {(table: Table, namespace?: string, verdict?: string) => Block[]}
+ * @type {(folder: Folder, namespace?: string, verdict?: string) => Block[]}
  */
-export function blocksOf(table, namespace, verdict) {
-  const rows = table.rows.map((r) => ({ ...r, end: endOf(r.name) }));
-  const columns = table.destinations.map((to, index) => ({ name: table.columns[index], end: endOf(to), port: table.columns[index].slice(to.length + 1), index }));
+export function blocksOf(folder, namespace, verdict) {
+  const { rows, columns } = linesOf(folder);
   /** @param {{end: Workload}} line */
   const inside = (line) => holds({ namespace }, line.end);
   return [

@@ -33,8 +33,12 @@ function finder(search) {
   /** @type {(text: string, words: string[]) => boolean} */
   const has = (text, words) => words.every((word) => text.toLowerCase().includes(word));
 
-  if (!after) return (e) => has(edgeName(e), before);
-  return (e) => has(fullName(e.source), before) && has(`${fullName(e.destination)} ${e.port}`, after);
+  // The holes of a block are no members of it.
+  const namesOf = (/** @type {import("./graph.js").Workload} */ w) => [fullName(w), ...(w.members ?? []).map((m) => m.split(" ")[0])].join(" ");
+
+  if (!after && before.length == 0) return () => true;
+  if (!after) return (e) => has(`${namesOf(e.source)} ${namesOf(e.destination)} ${e.port}`, before);
+  return (e) => has(namesOf(e.source), before) && has(`${namesOf(e.destination)} ${e.port}`, after);
 }
 
 /** @param {{edges: Edge[], chosen?: Edge, ofArrow: boolean}} props */

@@ -2,7 +2,8 @@
 import { fullName } from "./common.js";
 
 /**
- * @typedef {{namespace: string, name: string}} Workload
+ * @typedef {{namespace: string, name: string, members?: string[], isNode?: boolean}} Workload
+ *   only a folder says for whom a name stands, and which names are those of nodes
  * @typedef {"cut" | "denied" | "unjudged" | "unknown" | "audit" | "allowed" | "closed"} Outcome
  *   cut and unjudged are about unapplied files, unknown lacks the verdict of one end, and closed is a denial that needs no action
  * @typedef {{source: Workload, destination: Workload, port: string, outcome: Outcome, flow: string, kind?: string, note?: string, recorded?: Outcome}} Edge
@@ -12,6 +13,7 @@ import { fullName } from "./common.js";
  * @typedef {{namespace?: string, workload?: string}} Scope
  * @typedef {object} Contents
  * @property {Set<string>} members
+ * @property {string[]} [standsFor] the members of its one workload
  * @property {Set<string>} letters of its marks
  * @property {Set<string>} ports on which its arrows arrive
  * @property {boolean} isClient an arrow begins at it
@@ -45,7 +47,7 @@ const peerOf = (w) => (w.namespace ? w.name.split("@")[1] : undefined);
 export function namespaceOf(w) {
   if (peerOf(w)) return `(cluster ${peerOf(w)})`;
   if (!w.namespace && unknownPodName.test(w.name)) return unknownPods;
-  return w.namespace || (["host", "remote-node", "kube-apiserver"].includes(w.name) ? nodes : outside);
+  return w.namespace || (w.isNode || ["host", "remote-node", "kube-apiserver"].includes(w.name) ? nodes : outside);
 }
 
 /** @type {(w: Workload) => string} its name within namespaceOf */
@@ -130,6 +132,7 @@ export function graphOf(all, marks, scope) {
     const card = cards.get(named.id) ?? { ...named, members: new Set(), letters: new Set(), ports: new Set(), isClient: false, ...noEdges };
     cards.set(card.id, card);
     card.members.add(memberName(w));
+    if (card.scope.workload) card.standsFor = w.members;
     return card;
   };
 

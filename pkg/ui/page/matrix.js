@@ -24,7 +24,7 @@ function Heading({ card, level, facts }) {
   const { namespace, workload } = card.scope;
   const name = workload && namespace != level.namespace ? `${namespace}/${workload}` : card.title;
   const clients = hostClients(card, facts);
-  return html`<a class=${classOf(card, level)} href=${scopeLink(card.scope)} title=${card.title}>${name}${clients && ` or ${clients}`}</a>`;
+  return html`<a class=${classOf(card, level)} href=${scopeLink(card.scope)} title=${card.standsFor?.join(", ") ?? card.title}>${name}${clients && ` or ${clients}`}</a>`;
 }
 
 /** @param {{length: number}} props a run of empty cells */

@@ -18,7 +18,7 @@ const times = [["", "Whole history"], ["1m", "Last minute"], ["5m", "Last 5 minu
 
 /** @param {{now: Record<string, string>, namespaces: string[], live?: boolean}} props */
 export function Menus({ now, namespaces, live }) {
-  const names = [...new Set(namespaces)].filter(Boolean).sort(alphabetical).concat(live ? [nodes, outside] : outside);
+  const names = [...new Set(namespaces)].filter(Boolean).sort(alphabetical).concat(nodes, outside);
   return [
     Menu({ label: "Namespace", value: now.namespace, options: [["", "All namespaces"], ...names.map((n) => [n, n])], changes: (namespace) => ({ namespace, workload: "", as: "" }) }),
     Menu({ label: "Verdict", value: now.verdict, options: live ? [...verdicts, ["audit", "Audit"]] : verdicts, changes: (verdict) => ({ verdict }) }),

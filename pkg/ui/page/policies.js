@@ -1,36 +1,7 @@
 // The policies in force, the pods that they select, and the effect of a change.
-import { useState } from "./lib/hooks.js";
-import { baseName, call, Chips, count, fullName, html, link, Listing, Missing, Panel, Pending, place, Problem, useAnswer, viewLink } from "./common.js";
+import { baseName, Chips, count, fullName, html, link, Listing, Missing, Panel, Pending, place, useAnswer, viewLink } from "./common.js";
+import { Editor } from "./editor.js";
 import { shared } from "./server.js";
-
-// diffLines goes by the layout that Page.Diff describes.
-function diffLines(text = "") {
-  const lines = text.split("\n");
-  const gap = lines.indexOf("");
-  const classOf = (line, i) => {
-    if (line.startsWith(" ")) return "muted";
-    return gap >= 0 && i > gap ? "notice" : "";
-  };
-  return lines.map((line, i) => line && html`<p class=${classOf(line, i)}>${line}</p>`);
-}
-
-function Draft({ policy }) {
-  const [draft, setDraft] = useState(policy.yaml);
-  const [result, setResult] = useState({});
-  const compare = async (body) => {
-    setResult({ busy: true, text: "Comparing…" });
-    setResult(await call("diff", policy.id, { method: "POST", body }).then(async (r) => ({ text: await r.text() }), (e) => ({ error: e.message })));
-  };
-  return html`
-    <h3><label for="draft">Try a change</label> <span class="muted">Nothing is applied or saved.</span></h3>
-    <textarea id="draft" rows=${Math.min(18, policy.yaml.split("\n").length)} wrap="off" spellcheck=${false} value=${draft} onInput=${(e) => setDraft(e.target.value)} />
-    <p class="bar">
-      <button onClick=${() => result.busy || compare(draft)}>What would my edit change?</button>
-      <button onClick=${() => result.busy || compare("")}>What if it is deleted?</button>
-    </p>
-    <${Problem} text=${result.error} />
-    <div class="diff" aria-live="polite">${diffLines(result.text)}</div>`;
-}
 
 /** @param {{policy: {yaml: string}}} props */
 const ReadOnly = ({ policy }) => html`
@@ -46,7 +17,7 @@ function Policy({ policy: p }) {
     <p><a href=${viewLink("flows", { namespace: "", verdict: "", filter: `--policy ${p.id}` })}>Show the flows that it decided</a></p>
     <h3>Selects ${count(p.pods.length, "pod")}</h3>
     <${Chips} items=${p.pods.length > most ? [...pods, "…"] : pods} />
-    ${p.yaml && html`<${shared ? ReadOnly : Draft} key=${p.yaml} policy=${p} />`}`;
+    ${p.yaml && html`<${shared ? ReadOnly : Editor} policy=${p} />`}`;
 }
 
 export function Policies({ id }) {

@@ -48,14 +48,15 @@ const End = ({ title, end }) => html`
     ${[end.ip, end.port && `port ${end.port}`, end.service && `Service ${end.service}`, ...(end.names ?? [])].filter(Boolean).join(" · ")}</p>
   <${Chips} items=${end.labels ?? []} />`;
 
-export function Verdict({ uuid }) {
+export function Verdict({ uuid, title, children }) {
   const { data, error } = useAnswer("flow", uuid);
   if (!data) return html`<${Panel} of="flow" title="Flow"><${Pending} error=${error} /><//>`;
   const e = JSON.parse(data.event);
   const origin = data.seen ? `last on ${new Date(e.time).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "short" })}`
     : e.node ? `${time(e.time)} · node ${e.node}` : "one connection of this cell";
   const denies = data.verdictNow == "deny";
-  return html`<${Panel} of="flow" title="${peer(e.source)} → ${peer(e.destination)}">
+  return html`<${Panel} of="flow" title=${title ?? `${peer(e.source)} → ${peer(e.destination)}`}>
+    ${children}
     <p><${Outcome} event=${e} /> <b>${port(e)}</b>${!e.closed && ` at ${e.direction}`} <span class="muted">· ${origin}</span></p>
     ${data.seen && html`<p>${data.seen}</p>`}
     ${data.unapplied && html`<h3>With the unapplied files</h3><ul class="effects">${data.unapplied.map((text) => html`<li>${text}</li>`)}</ul>`}
