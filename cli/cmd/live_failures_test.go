@@ -190,18 +190,12 @@ var namesFailure = regexp.MustCompile(`planted failure|you may not|list the serv
 // The short form tries one kind of failure for each request, and the long form all.
 func TestAFailedRequestNeverChangesAnAnswerSilently(t *testing.T) {
 	const ofCilium = "{apiVersion: v1, kind: ConfigMap, metadata: {name: cilium-config, namespace: kube-system}, data: {debug: 'false'}}"
-	router := pluginWith("kube-router", "kube-router")
-	agents := map[string]*mockAgent{"n1": startMockAgent(t, "n1"), "n2": startMockAgent(t, "n2")}
-	cluster := http.NewServeMux()
-	cluster.Handle("/", mockClusterOf(t, shopObjects, chainedWeir, router, dbIsClosed, webMayCallDB, ofCilium))
-	cluster.HandleFunc("/api/v1/namespaces/network/pods/{pod}/exec", func(w http.ResponseWriter, r *http.Request) {
-		agents[r.PathValue("pod")].exec(w, r)
-	})
+	cluster := mockClusterWithWeir(t, pluginWith("kube-router", "kube-router"), dbIsClosed, webMayCallDB, ofCilium)
 
 	dir := filepath.Join(t.TempDir(), "policies")
 	write(t, filepath.Join(dir, "a.yaml"), webMayCallDB)
 	var record bytes.Buffer
-	require.NoError(t, agents["n1"].record().Write(&record))
+	require.NoError(t, (&mockAgent{node: "n1"}).record().Write(&record))
 	require.NoError(t, os.WriteFile(dir+".jsonl", record.Bytes(), 0o600))
 	paths := strings.NewReplacer("DIR", dir, "FILE", dir+".jsonl")
 

@@ -42,6 +42,17 @@ const chainedWeir = `
 {apiVersion: v1, kind: Pod, metadata: {name: n2, namespace: network, labels: {app.kubernetes.io/name: weir}},
   spec: {nodeName: n2, hostNetwork: true}, status: {conditions: [{type: Ready, status: "True"}]}}`
 
+// mockClusterWithWeir serves the shop, a chained Weir and further objects.
+func mockClusterWithWeir(t *testing.T, objects ...string) http.Handler {
+	agents := map[string]*mockAgent{"n1": startMockAgent(t, "n1"), "n2": startMockAgent(t, "n2")}
+	cluster := http.NewServeMux()
+	cluster.Handle("/", mockClusterOf(t, append(objects, shopObjects, chainedWeir)...))
+	cluster.HandleFunc("/api/v1/namespaces/network/pods/{pod}/exec", func(w http.ResponseWriter, r *http.Request) {
+		agents[r.PathValue("pod")].exec(w, r)
+	})
+	return cluster
+}
+
 // mockAgent gives fixed answers on the two sockets of an agent. Its history has one end of a call from web to db.
 type mockAgent struct {
 	observerpb.UnimplementedObserverHandler

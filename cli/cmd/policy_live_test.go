@@ -3,8 +3,10 @@ package cmd
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -53,6 +55,22 @@ func TestTheSecondEnginesVerdictIncludesTheTiersThatItReads(t *testing.T) {
 		policySays(t, "diff floor"+liveWith(t, calico), exitNo, ofCalico)
 		policySays(t, "lint"+liveWith(t, calico, floor), exitOK, "0 findings")
 	})
+}
+
+func TestACallThatOnlyTheEnginesBaselineDeniesCountsAsBlocked(t *testing.T) {
+	cluster := mockClusterWithWeir(t, pluginWith("calico-node", "calico/node:v3.32.1"), webMayCallDB, tierRule("Baseline", "Deny"))
+	flag := " --kubeconfig " + kubeconfigOf(t, cluster.ServeHTTP)
+
+	for line, want := range map[string]string{
+		"flows history":     `ingress +denied`,
+		"flows denied":      `blocked by Calico`,
+		"check enforcement": `Calico blocks these calls.*ClusterNetworkPolicy tier`,
+		"check cluster":     `each NetworkPolicy or ClusterNetworkPolicy that you apply is enforced at once`,
+		"policy suggest --denied --for shop/deploy/web": `Calico still blocks shop/web -> shop/db 5432/TCP by the deny rule ClusterNetworkPolicy tier`,
+	} {
+		_, out, errOut := runWeir(t, strings.Fields(line+flag)...)
+		assert.Regexp(t, want, out+errOut, line)
+	}
 }
 
 func TestTheNetworkPoliciesOfAnyOtherGroupAreNamed(t *testing.T) {
