@@ -1,4 +1,4 @@
-// Command weir is the one command that a person types.
+// Package cli has no code. The packages below it are the command weir.
 //
 // # What
 //
@@ -6,16 +6,16 @@
 //
 // # Neighbours
 //
-// It talks to the agent over the agent's socket, reads pinned maps ("weir bpf"), and
+// cmd/weir is the program. It talks to the agent over the agent's socket, reads pinned maps ("weir bpf"), and
 // runs labs.
 //
 // # Rules
 //
-// main only calls cli/cmd.
+// After a change of a command, "go generate ./cli" updates docs/cli.md.
 //
 // # Try it
 //
 //	make build && bin/weir --help
-package main
+package cli
 
 //go:generate go run ./reference ../docs/cli.md

@@ -9,7 +9,7 @@
 //
 // # Neighbours
 //
-// cli/main.go calls Execute; nothing else imports it.
+// cmd/weir calls Execute; nothing else imports it.
 //
 // # Rules
 //

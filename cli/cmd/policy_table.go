@@ -149,7 +149,7 @@ func (s scope) query(clusters ...*simulate.Cluster) (q simulate.Query, err error
 		return q, fmt.Errorf("--pod: %w", err)
 	}
 	q.To = s.to
-	if _, isPrefix := q.Prefix(); !isPrefix && s.to != simulate.WorldName && !target.HasBackends(s.to) {
+	if _, isPrefix := q.Prefix(); !isPrefix && s.to != target.World && !target.HasBackends(s.to) {
 		if q.To, err = namedIn(s.to, clusters); err != nil {
 			return q, fmt.Errorf("--to: %w; it also takes a CIDR, world, svc:NAME and ing:NAME, and --port chooses the port", err)
 		}

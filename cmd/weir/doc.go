@@ -1,6 +1,6 @@
 // Command weir tests network policies and talks to the node agent.
 //
-// The same program as cli, at a path for which "go install" names it weir.
+// main only calls cli/cmd, from a path for which "go install" names the program weir.
 //
 // # Neighbours
 //

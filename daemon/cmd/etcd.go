@@ -7,9 +7,7 @@ import (
 	"github.com/weirnet/weir/pkg/store"
 )
 
-// OpenEtcd returns the store of a node in etcd.
-type OpenEtcd func(access store.Etcd, node string, log *slog.Logger) (store.Store, error)
-
+// openEtcd returns the store of a node in etcd.
 func openEtcd(access store.Etcd, node string, log *slog.Logger) (store.Store, error) {
 	return kvstore.New(kvstore.Config{Access: kvstore.Access(access), Logger: log, Node: node})
 }

@@ -39,13 +39,7 @@ const settingsHelp = "Every flag is also a key of the YAML file of --config (mtu
 
 // Execute runs weir-agent and returns the exit code: 0 stopped by a signal, 1
 // failed, 2 wrong usage.
-func Execute(args []string, out, errOut io.Writer) int { return ExecuteWith(nil, args, out, errOut) }
-
-// ExecuteWith is Execute with another client of etcd; nil means the built-in one.
-func ExecuteWith(etcd OpenEtcd, args []string, out, errOut io.Writer) int {
-	if etcd == nil {
-		etcd = openEtcd
-	}
+func Execute(args []string, out, errOut io.Writer) int {
 	exit := 0
 	fail := func(code int, err error) {
 		fmt.Fprintf(errOut, "weir-agent: %s\n", err)
@@ -54,7 +48,7 @@ func ExecuteWith(etcd OpenEtcd, args []string, out, errOut io.Writer) int {
 	if slices.Contains(args, "--version") {
 		args = []string{"version"}
 	}
-	root := commands(etcd, out, errOut, fail)
+	root := commands(out, errOut, fail)
 	root.SetArgs(args)
 	if err := root.Execute(); err != nil {
 		fail(2, err)
@@ -72,7 +66,7 @@ var machineDefaults = map[string]string{
 
 // Root returns the commands with the settings as flags, for the manual pages. They cannot be run.
 func Root() *cobra.Command {
-	root := commands(nil, nil, nil, nil)
+	root := commands(nil, nil, nil)
 	root.Long += "\n\n" + settingsHelp
 	root.Flags().AddFlagSet((&Config{}).flags())
 	for name, text := range machineDefaults {
@@ -81,7 +75,7 @@ func Root() *cobra.Command {
 	return root
 }
 
-func commands(etcd OpenEtcd, out, errOut io.Writer, fail func(code int, err error)) *cobra.Command {
+func commands(out, errOut io.Writer, fail func(code int, err error)) *cobra.Command {
 	withConfig := func(run func(*Config) error) func(*cobra.Command, []string) {
 		return func(c *cobra.Command, args []string) {
 			cfg, err := Load(args, os.Environ())
@@ -107,7 +101,7 @@ func commands(etcd OpenEtcd, out, errOut io.Writer, fail func(code int, err erro
 			"weir-agent preflight checks whether the host is fit for an agent with the same flags\n" +
 			"weir-agent version   prints the version\n\n" +
 			"Exit codes: 0 stopped by a signal, 1 failed, 2 wrong usage.",
-		Run: withConfig(func(c *Config) error { return runAgent(c, etcd, errOut) }),
+		Run: withConfig(func(c *Config) error { return runAgent(c, errOut) }),
 	}
 	root.AddCommand(
 		&cobra.Command{Use: "cleanup", Short: "undo the changes to the node", DisableFlagParsing: true,
@@ -154,11 +148,10 @@ func takeSwitch(args []string, name string) (given bool, rest []string) {
 }
 
 // runAgent starts the modules and stops them at a signal or the first failure.
-func runAgent(cfg *Config, etcd OpenEtcd, logTo io.Writer) error {
+func runAgent(cfg *Config, logTo io.Writer) error {
 	if os.Geteuid() != 0 {
 		return errors.New("the agent loads programs into the kernel: run it as root")
 	}
-	cfg.store.openEtcd = etcd
 	log := newLogger(cfg, logTo)
 	if err := prepare(); err != nil {
 		return err

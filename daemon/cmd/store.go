@@ -23,7 +23,6 @@ type sharedStore struct {
 	kind      string
 	keepLocal bool
 	etcd      store.Etcd
-	openEtcd  OpenEtcd
 }
 
 func (s *sharedStore) flags(fs *pflag.FlagSet) {
@@ -95,6 +94,6 @@ func (c *Config) openStore(kind string, log *slog.Logger) (store.Store, ipcache.
 	if kind == "crd" {
 		return k8s.NewStore(c.kubernetes.client, c.NodeName), ipcache.SourceCustomResource, nil
 	}
-	s, err := c.store.openEtcd(c.store.etcd, c.NodeName, log)
+	s, err := openEtcd(c.store.etcd, c.NodeName, log)
 	return s, ipcache.SourceKVStore, err
 }

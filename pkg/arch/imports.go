@@ -78,7 +78,7 @@ func (f *Floors) judge(from string, floor int, to string, toFloor int) (rule, te
 	case floor == 4:
 		return "neighbour", "doors do not import each other; the house joins them"
 	case floor == 5:
-		if fromCell || toCell || sameHouse(from, to) || strings.HasPrefix(from+"/", "test/") || path.Dir(from) == "cmd" || from == "pkg/lab" { // the last two only forward
+		if fromCell || toCell || sameHouse(from, to) || strings.HasPrefix(from+"/", "test/") || path.Dir(from) == "cmd" { // the last only forwards
 			return "", ""
 		}
 		return "neighbour", "houses do not import each other"

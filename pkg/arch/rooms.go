@@ -37,9 +37,6 @@ func CheckDocs(pkgs []Package, f *Floors) []Problem {
 			out = append(out, Problem{"docs", fmt.Sprintf("%s has no doc.go; say what it is, its neighbours and its rules", rel)})
 			continue
 		}
-		if bytes.Contains(text, []byte("\n// Deprecated: Import ")) {
-			continue
-		}
 		want := headings
 		if floor := f.Floor[rel]; floor == 2 || floor == 3 {
 			want = append([]string{restartHeading}, headings...)

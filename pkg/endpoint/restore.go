@@ -74,9 +74,6 @@ func (rec *Record) Made() bool { return rec.made }
 // recordExtra holds the fields of a record that this agent does not know.
 type recordExtra map[string]json.RawMessage
 
-// BadRecord is a record that could not be used and was set aside.
-type BadRecord = atomicfile.Damage
-
 func recordOf(r *Row, extra recordExtra) Record {
 	return Record{Version: RecordVersion, Deleting: !r.State.Alive(), Spec: r.Spec, Wish: r.Wish, extra: extra}
 }
@@ -195,7 +192,7 @@ func parseRecord(b []byte, number uint16) (Record, error) {
 // the remains of interrupted writes, and the records of another boot, whose links are
 // gone. A record that cannot be used is set aside in its directory and returned in bad. A
 // missing directory means that there are no endpoints.
-func ReadAll(stateDir, bootID string) (recs []Record, bad []*BadRecord, err error) {
+func ReadAll(stateDir, bootID string) (recs []Record, bad []*atomicfile.Damage, err error) {
 	if err := atomicfile.Dir(stateDir, 0o750); err != nil {
 		return nil, nil, fmt.Errorf("reading the records of endpoints: %w", err)
 	}
@@ -235,9 +232,9 @@ func ReadAll(stateDir, bootID string) (recs []Record, bad []*BadRecord, err erro
 }
 
 // SetRecordAside renames a readable record that must not be used.
-func SetRecordAside(stateDir string, number uint16, why error) *BadRecord {
+func SetRecordAside(stateDir string, number uint16, why error) *atomicfile.Damage {
 	aside, err := atomicfile.SetAside(filepath.Join(recordDir(stateDir, number), recordName))
-	return &BadRecord{Aside: aside, Err: errors.Join(why, err)}
+	return &atomicfile.Damage{Aside: aside, Err: errors.Join(why, err)}
 }
 
 func recordDir(stateDir string, number uint16) string {

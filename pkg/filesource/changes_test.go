@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/internal/ingest"
 )
 
 func TestN52ChangesAreListedByFile(t *testing.T) {
@@ -21,17 +23,17 @@ func TestN52ChangesAreListedByFile(t *testing.T) {
 	put(t, dir, "p.yaml", policy("moves")+policy("goes"))
 	put(t, dir, "q.yaml", policy("stays"))
 	scan(t, s)
-	got := map[string]Change{}
-	s.cfg.Changed = func(c Change) {
+	got := map[string]ingest.Change{}
+	s.cfg.Changed = func(c ingest.Change) {
 		file := strings.TrimPrefix(c.File, dir+"/")
-		got[file] = Change{Put: append(got[file].Put, c.Put...), Gone: append(got[file].Gone, c.Gone...)}
+		got[file] = ingest.Change{Put: append(got[file].Put, c.Put...), Gone: append(got[file].Gone, c.Gone...)}
 	}
 	put(t, dir, "pods.yaml", pod("a", "one")+pod("b", "two")+pod("d", "one"))
 	put(t, dir, "r.yaml", policy("moves")+"---\n{apiVersion: v1, kind: Namespace, metadata: {name: x}}")
 	remove(t, dir, "more.yaml")
 	remove(t, dir, "p.yaml")
 	later(t, s)
-	require.Equal(t, map[string]Change{
+	require.Equal(t, map[string]ingest.Change{
 		"":          {Put: []string{"Namespace x"}},
 		"more.yaml": {Gone: []string{"Pod x/c"}},
 		"p.yaml":    {Gone: []string{"NetworkPolicy x/goes"}},
@@ -45,15 +47,15 @@ func TestN52ChangesAreListedByFile(t *testing.T) {
 
 func TestN52ASourceTellsOfChangedFilesAndNotOfTheAPI(t *testing.T) {
 	s, _, _, dir := newSource(t)
-	var told []Change
-	s.cfg.Changed = func(c Change) {
+	var told []ingest.Change
+	s.cfg.Changed = func(c ingest.Change) {
 		if c.Revision == 0 && !c.Start {
 			t.Errorf("a change has no revision: %+v", c)
 		}
 		c.Revision = 0
 		told = append(told, c)
 	}
-	expect := func(when string, want ...Change) {
+	expect := func(when string, want ...ingest.Change) {
 		t.Helper()
 		if !reflect.DeepEqual(told, want) {
 			t.Errorf("%s: told %+v, want %+v", when, told, want)
@@ -62,10 +64,10 @@ func TestN52ASourceTellsOfChangedFilesAndNotOfTheAPI(t *testing.T) {
 	}
 	put(t, dir, "a.yaml", podA)
 	scan(t, s)
-	expect("the start", Change{Put: []string{"Pod x/a"}, Start: true})
+	expect("the start", ingest.Change{Put: []string{"Pod x/a"}, Start: true})
 	put(t, dir, "b.yaml", denyAll)
 	scan(t, s)
-	expect("a new file", Change{File: filepath.Join(dir, "b.yaml"), Put: []string{"NetworkPolicy x/deny"}})
+	expect("a new file", ingest.Change{File: filepath.Join(dir, "b.yaml"), Put: []string{"NetworkPolicy x/deny"}})
 	scan(t, s)
 	expect("nothing changed")
 	put(t, dir, "b.yaml", "kind: NetworkPolicy\n")

@@ -28,13 +28,6 @@ type subscriber interface {
 	Subscribe(objects.Sink) (accepted bool)
 }
 
-// Lost is an object that is known to be in force, but can be read neither from its source
-// nor from the last good version.
-type Lost ingest.Lost
-
-// String says which object cannot be read, and since when.
-func (l Lost) String() string { return ingest.Lost(l).String() }
-
 // openPipeline gives the pipeline the stored versions of the folders. unknown is as in ingest.Config.
 func (s *Source) openPipeline(unknown time.Time) {
 	cfg := ingest.Config{
@@ -58,7 +51,7 @@ func (s *Source) openPipeline(unknown time.Time) {
 		},
 		Trail: func(c ingest.Change) { // the API itself reports the changes that come through it
 			if s.cfg.Changed != nil && (c.File == "" || !s.isOwn(c.File)) {
-				s.cfg.Changed(Change(c))
+				s.cfg.Changed(c)
 			}
 		},
 	}
@@ -146,15 +139,15 @@ func (s *Source) Complete() bool {
 
 // Lost returns an object that cannot be read and may select pods with these labels.
 // It never waits.
-func (s *Source) Lost(ls labels.LabelArray) (Lost, bool) {
+func (s *Source) Lost(ls labels.LabelArray) (ingest.Lost, bool) {
 	if p := s.pipeline.Load(); p != nil {
 		for _, l := range p.Lost() {
 			if l.Selects(ls) {
-				return Lost(l), true
+				return l, true
 			}
 		}
 	}
-	return Lost{}, false
+	return ingest.Lost{}, false
 }
 
 // Blocker returns why a policy of the API server that is not in force keeps pods with these labels

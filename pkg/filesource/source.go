@@ -44,7 +44,7 @@ type Config struct {
 	Policies policies
 	Warnings *health.Registry // nil: no warnings
 	Logger   *slog.Logger
-	Changed  func(Change) // called for every file whose objects in force changed; may be nil
+	Changed  func(ingest.Change) // called for every file whose objects in force changed; may be nil
 
 	Drains bool // the caller runs RunDrains; it needs a StateDir
 
@@ -59,9 +59,6 @@ type Endpoints interface {
 	// BuildAgain builds the selected pods again, after their policy has become readable.
 	BuildAgain(func(labels.LabelArray) bool)
 }
-
-// Change lists the objects in force that one look at the folders changed, for one file.
-type Change ingest.Change
 
 // Source reads the folders, and owns the pipeline that puts their objects in force.
 type Source struct {

@@ -34,6 +34,7 @@ const (
 type frontends interface {
 	Frontends() []workload.Frontend
 	Delete(workload.Frontend) error
+	SetGrace(time.Duration)
 	Sweep() error
 	Repair() (read, damaged int, err error)
 }
@@ -100,9 +101,7 @@ func New(cfg Config) *Balancer {
 	b := &Balancer{cfg: cfg, kick: make(chan struct{}, 1), again: make(chan struct{}, 1), first: make(chan struct{})}
 	b.paths = make(chan struct{}, 1)
 	for _, side := range b.sides() {
-		if maps, ok := side.frontends.(interface{ SetGrace(time.Duration) }); ok {
-			maps.SetGrace(grace)
-		}
+		side.SetGrace(grace)
 	}
 	return b
 }

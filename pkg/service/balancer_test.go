@@ -54,6 +54,7 @@ func (n *fakeNode) Set(_ string, f workload.Frontend, backends []netip.AddrPort,
 
 func (n *fakeNode) Delete(f workload.Frontend) error { n.do(func() { delete(n.has, f) }); return nil }
 func (n *fakeNode) Repair() (int, int, error)        { return 0, 0, nil }
+func (n *fakeNode) SetGrace(time.Duration)           {}
 func (n *fakeNode) Sweep() error                     { return nil }
 
 func TestT10NothingGoesBeforeAllIsKnownAndFailuresAreRetried(t *testing.T) {

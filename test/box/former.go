@@ -139,7 +139,8 @@ func BuildFormer(t testing.TB, commit string) (dir string) {
 		CGO_ENABLED=0 go build "$2" -ldflags=-w -buildvcs=false -o "$1/weir-cni" ./plugins/weir-cni
 		[ ! -d proxy ] || go build "$2" -ldflags=-w -buildvcs=false -o "$1/real/weir-proxy" ./proxy`, dir, flag)
 	if slices.Contains(Releases(t), commit) {
-		runScript(t, source, `go build "$2" -ldflags=-w -buildvcs=false -o "$1/real/weir" ./cli`, dir, flag)
+		runScript(t, source, `main=./cmd/weir; [ ! -f cli/main.go ] || main=./cli
+			go build "$2" -ldflags=-w -buildvcs=false -o "$1/real/weir" $main`, dir, flag)
 	}
 	unknown := ""
 	if strings.HasPrefix(commit, FirstVersion) {

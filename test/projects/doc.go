@@ -18,5 +18,5 @@
 // # Try it
 //
 //	go test ./test/projects
-//	go run ./cli policy table test/projects/testdata/online-boutique
+//	go run ./cmd/weir policy table test/projects/testdata/online-boutique
 package projects

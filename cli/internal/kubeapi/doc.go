@@ -9,6 +9,5 @@
 //
 // # Rules
 //
-// Outside callers give cli/remote their own function in place of kubectl, and may match its arguments, so the command
-// lines stay as they are.
+// Both implementations give a refusal the same reason; see ReasonOf.
 package kubeapi

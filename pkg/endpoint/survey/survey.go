@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/link"
 	"github.com/weirnet/weir/pkg/datapath/loader"
@@ -76,7 +77,7 @@ type Orphan struct {
 // Survey is what Take found.
 type Survey struct {
 	Records []endpoint.Record // by number, including records made from the kernel
-	Bad     []*endpoint.BadRecord
+	Bad     []*atomicfile.Damage
 	Orphans []Orphan
 	// Unsure means that there may be links of Weir whose number is not known. They may
 	// use numbers and slots that no endpoint has.

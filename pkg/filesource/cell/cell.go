@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirnet/weir/internal/budget"
 	"github.com/weirnet/weir/internal/chained"
+	"github.com/weirnet/weir/internal/ingest"
 	"github.com/weirnet/weir/internal/learning/expiry"
 	"github.com/weirnet/weir/internal/mesh/peers"
 	"github.com/weirnet/weir/pkg/api"
@@ -109,9 +110,9 @@ func (c Config) scan(_ context.Context, m read) error {
 }
 
 // tellTrail writes a line into the trail for every change that a file made.
-func tellTrail(log *slog.Logger) func(filesource.Change) {
+func tellTrail(log *slog.Logger) func(ingest.Change) {
 	trail := api.NewTrail(log)
-	return func(c filesource.Change) {
+	return func(c ingest.Change) {
 		what := c.File
 		if c.Start {
 			what = "read at the start"

@@ -21,11 +21,7 @@ type recorder interface {
 // reviewer judges denied rows again; internal/history/opendenials has one.
 type reviewer interface {
 	Mark(*history.Record)
-}
-
-// foreignReviewer is a reviewer that also judges the rows of other nodes.
-type foreignReviewer interface {
-	MarkForeign(*history.Record)
+	MarkForeign(*history.Record) // for the rows of other nodes
 }
 
 // GetHistory returns the record of this node.
@@ -49,8 +45,7 @@ func isDenied(row *history.Row) bool { return row.Outcome == history.Denied }
 
 // reviewHistory judges the denied rows of other nodes.
 func (s *Server) reviewHistory(text []byte) (*flowv1.ExplainResponse, error) {
-	judge, ok := s.Denials.(foreignReviewer)
-	if !ok {
+	if s.Denials == nil {
 		return nil, connect.NewError(connect.CodeUnimplemented, errors.New("this server judges no rows"))
 	}
 	record, err := history.Read(bytes.NewReader(text))
@@ -58,7 +53,7 @@ func (s *Server) reviewHistory(text []byte) (*flowv1.ExplainResponse, error) {
 		return nil, connect.NewError(connect.CodeInvalidArgument, err)
 	}
 
-	judge.MarkForeign(record)
+	s.Denials.MarkForeign(record)
 	record.Set = record.Where(isDenied)
 
 	var answer bytes.Buffer

@@ -154,15 +154,6 @@ func Problem(file string, line int, field, text string) Finding {
 	return f
 }
 
-// Unheeded makes a finding of a field that does not count; text says why, and what to do
-// behind a semicolon.
-//
-// Deprecated: fill in a Finding with the code NotTaken.
-func Unheeded(file string, line int, field, text string) Finding {
-	why, fix, _ := strings.Cut(text, "; ")
-	return Finding{Code: NotTaken, File: file, Line: line, Field: field, Reason: field + ": " + why, Fix: fix}
-}
-
 // linter collects findings.
 type linter struct {
 	hasGateway bool // ingress-pods is set

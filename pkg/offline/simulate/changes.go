@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/target"
 )
 
 // Risk says how dangerous a change is; the lowest is the most dangerous.
@@ -238,7 +239,7 @@ func (k entryKey) risk() Risk {
 // endNames lists the regions of a family, then the other members of groups. bits is the
 // length of the widest prefix, or more than any length.
 func endNames(groups []*group, f family) (names []string, bits int) {
-	var regions []Region
+	var regions []target.Region
 	for _, g := range groups {
 		for _, r := range g.regions {
 			if r.Addr.Is4() == (f == ipv4) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/target"
 )
 
 // Exposure is what the policies leave open for some pods of one namespace. The arrays are indexed by direction.
@@ -45,7 +46,7 @@ var unrouted = []netip.Prefix{
 	netip.MustParsePrefix("100.64.0.0/10"), netip.MustParsePrefix("198.18.0.0/15"), netip.MustParsePrefix("240.0.0.0/4"),
 }
 
-func isPublic(r Region) bool {
+func isPublic(r target.Region) bool {
 	if r.Prefix.Bits() < 3 {
 		return true
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/weirnet/weir/internal/mesh/podname"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/target"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -110,7 +111,7 @@ func (c *Cluster) Gateway(from, to End) egress.Path {
 }
 
 // GatewayRegions is Regions for one cluster, and also splits by the prefixes of its egress policies.
-func (c *Cluster) GatewayRegions(within []netip.Prefix) []Region {
+func (c *Cluster) GatewayRegions(within []netip.Prefix) []target.Region {
 	blocks := slices.Collect(maps.Keys(c.Prefixes))
 	for _, g := range c.gateways {
 		blocks = append(blocks, plan.Prefixes(g.Exits())...)
@@ -189,7 +190,7 @@ func (d *differ) askedOutside() (out []netip.Prefix) {
 	if prefix, ok := d.Prefix(); ok {
 		return []netip.Prefix{prefix}
 	}
-	if d.To == "" || d.To == WorldName {
+	if d.To == "" || d.To == target.World {
 		return Everywhere()
 	}
 

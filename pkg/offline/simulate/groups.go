@@ -16,7 +16,7 @@ type Query struct {
 	// Pod is the full name of a pod or host that must be one of the two ends.
 	Pod string
 	// To is the destination: the full name of a pod or host, a Service or an Ingress as
-	// target.Catalog reads them, an address, a CIDR, or WorldName.
+	// target.Catalog reads them, an address, a CIDR, or target.World.
 	To string
 	// Ports are given by number; ICMP means a ping. They do not apply to a Service or an Ingress.
 	Ports []target.Port
@@ -38,9 +38,9 @@ func (q Query) Prefix() (netip.Prefix, bool) {
 // group holds ends that are of one class in each of one or two clusters.
 type group struct {
 	groupKey
-	names    []string // of pods, hosts or entities
-	regions  []Region // instead of names
-	replicas bool     // a member stands for several pods
+	names    []string        // of pods, hosts or entities
+	regions  []target.Region // instead of names
+	replicas bool            // a member stands for several pods
 }
 
 type groupKey struct {
@@ -54,7 +54,7 @@ type groupKey struct {
 
 // name is that of the first member, with the number of further ones: "shop/api+2".
 func (g *group) name() string {
-	first, n := WorldName, 1
+	first, n := target.World, 1
 	if g.names != nil {
 		first, n = g.names[0], len(g.names)
 	} else if !g.isWorld() {
@@ -106,7 +106,7 @@ func newGrouping(q Query, plain bool, clusters ...*Cluster) *grouping {
 		}
 	}
 	g.addNames(clusters)
-	g.addRegions(Regions(Everywhere(), clusters...), true, q.To == "" || q.To == WorldName)
+	g.addRegions(Regions(Everywhere(), clusters...), true, q.To == "" || q.To == target.World)
 	g.addRegions(Regions([]netip.Prefix{g.within}, clusters...), false, true)
 	return g
 }
@@ -159,7 +159,7 @@ func (g *grouping) addNamed(names [2]string, plain bool) {
 				if key.outside && !plain { // a lab makes no lookups
 					key.classes[i][f] = c.namedClass(*e, name)
 				}
-				key.destination[f] = key.destination[f] || g.To == "" || g.To == name || g.To == WorldName && key.outside || g.within.Contains(e.Addr)
+				key.destination[f] = key.destination[f] || g.To == "" || g.To == name || g.To == target.World && key.outside || g.within.Contains(e.Addr)
 			}
 		}
 		if !addr.IsValid() {
@@ -202,7 +202,7 @@ func (g *grouping) addEntities(m member) {
 }
 
 // addRegions adds regions. Those of the prefixes /0 are one group, the last.
-func (g *grouping) addRegions(regions []Region, source, destination bool) {
+func (g *grouping) addRegions(regions []target.Region, source, destination bool) {
 	world := &group{groupKey: groupKey{outside: true, source: source}}
 	for _, r := range regions {
 		key := &groupKey{outside: true, source: source}
@@ -236,16 +236,16 @@ func (g *grouping) sources() []*group {
 
 // unite describes the union of regions with few words: a region and one of its exceptions
 // become one. The widest comes first.
-func unite(regions []Region) []Region {
-	byPrefix, inner := map[netip.Prefix]Region{}, map[netip.Prefix]bool{}
+func unite(regions []target.Region) []target.Region {
+	byPrefix, inner := map[netip.Prefix]target.Region{}, map[netip.Prefix]bool{}
 	for _, r := range regions {
 		byPrefix[r.Prefix] = r
 		for _, p := range r.Except {
 			inner[p] = true
 		}
 	}
-	var holes func(Region) []netip.Prefix
-	holes = func(r Region) (out []netip.Prefix) {
+	var holes func(target.Region) []netip.Prefix
+	holes = func(r target.Region) (out []netip.Prefix) {
 		for _, p := range r.Except {
 			if filled, ok := byPrefix[p]; ok {
 				out = append(out, holes(filled)...)
@@ -255,22 +255,22 @@ func unite(regions []Region) []Region {
 		}
 		return out
 	}
-	var out []Region
+	var out []target.Region
 	for _, r := range regions {
 		if !inner[r.Prefix] {
 			r.Except = holes(r)
 			out = append(out, r)
 		}
 	}
-	slices.SortStableFunc(out, func(a, b Region) int { return a.Prefix.Bits() - b.Prefix.Bits() })
+	slices.SortStableFunc(out, func(a, b target.Region) int { return a.Prefix.Bits() - b.Prefix.Bits() })
 	return out
 }
 
 // regionName prints "10.0.0.0/8" or "world (except 10.0.0.0/8)".
-func regionName(r Region) string {
+func regionName(r target.Region) string {
 	name, except, has := strings.Cut(r.String(), " ")
 	if r.Prefix.Bits() == 0 {
-		name = WorldName
+		name = target.World
 	}
 	if has {
 		name += " (" + except + ")"

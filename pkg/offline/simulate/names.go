@@ -8,6 +8,7 @@ import (
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/target"
 )
 
 // dns holds the names of a Cluster. An address has its names only in a question by name:
@@ -47,7 +48,7 @@ func (c *Cluster) AssumeName(text string) {
 func OrdinaryAddrs(clusters ...*Cluster) (out []netip.Addr) {
 	for _, all := range Everywhere() {
 		regions := Regions([]netip.Prefix{all}, clusters...)
-		out = append(out, slices.MinFunc(regions, func(a, b Region) int { return a.Prefix.Bits() - b.Prefix.Bits() }).Addr)
+		out = append(out, slices.MinFunc(regions, func(a, b target.Region) int { return a.Prefix.Bits() - b.Prefix.Bits() }).Addr)
 	}
 	return out
 }
@@ -131,7 +132,7 @@ func (g *grouping) addNames(clusters []*Cluster) {
 	for _, c := range clusters {
 		selectors = append(selectors, c.nameSelectors...)
 	}
-	if selectors == nil || g.To != "" && g.To != WorldName {
+	if selectors == nil || g.To != "" && g.To != target.World {
 		return
 	}
 	slices.Sort(selectors)

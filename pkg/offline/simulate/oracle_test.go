@@ -13,6 +13,7 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/target"
 )
 
 func histories() (n, probes int) {
@@ -56,7 +57,7 @@ func (g *grouping) holds(name string, a netip.Addr) bool {
 	}
 	in := func(text string) bool {
 		p, err := netip.ParsePrefix(text)
-		return text == WorldName || err == nil && p.Contains(a)
+		return text == target.World || err == nil && p.Contains(a)
 	}
 	block, except, _ := strings.Cut(strings.TrimSuffix(name, ")"), " (except ")
 	return in(block) && !slices.ContainsFunc(strings.Split(except, ", "), in)

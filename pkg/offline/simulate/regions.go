@@ -8,18 +8,12 @@ import (
 	"github.com/weirnet/weir/pkg/target"
 )
 
-// WorldName is the name of all addresses outside the cluster.
-const WorldName = target.World
-
-// Region is a set of outside addresses that every policy treats alike.
-type Region = target.Region
-
 // Everywhere returns the prefixes of all addresses: 0.0.0.0/0 and ::/0.
 func Everywhere() []netip.Prefix { return target.Everywhere() }
 
 // Regions splits prefixes by the blocks and excepts of the clusters' policies; see
 // target.Split.
-func Regions(within []netip.Prefix, clusters ...*Cluster) []Region {
+func Regions(within []netip.Prefix, clusters ...*Cluster) []target.Region {
 	var blocks []netip.Prefix
 	for _, c := range clusters {
 		blocks = slices.AppendSeq(blocks, maps.Keys(c.Prefixes))
@@ -27,7 +21,7 @@ func Regions(within []netip.Prefix, clusters ...*Cluster) []Region {
 	return splitRegions(within, blocks, clusters...)
 }
 
-func splitRegions(within, blocks []netip.Prefix, clusters ...*Cluster) []Region {
+func splitRegions(within, blocks []netip.Prefix, clusters ...*Cluster) []target.Region {
 	return target.Split(within, blocks, func(a netip.Addr) bool {
 		return slices.ContainsFunc(clusters, func(c *Cluster) bool {
 			e, ok := c.ends[a]

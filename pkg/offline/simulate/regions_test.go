@@ -9,9 +9,10 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/target"
 )
 
-func inRegion(r Region, a netip.Addr) bool {
+func inRegion(r target.Region, a netip.Addr) bool {
 	return r.Prefix.Contains(a) && !slices.ContainsFunc(r.Except, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
@@ -37,7 +38,7 @@ func TestEveryOutsideAddressIsInOneRegionAndLikeItsSample(t *testing.T) {
 		}
 		for _, a := range all {
 			if within.Contains(a) && c.End(a).Labels.HasWorld() {
-				holding := slices.DeleteFunc(slices.Clone(regions), func(r Region) bool { return !inRegion(r, a) })
+				holding := slices.DeleteFunc(slices.Clone(regions), func(r target.Region) bool { return !inRegion(r, a) })
 				require.Len(t, holding, 1, "%s", a)
 				require.Equal(t, c.End(a).Identity, c.End(holding[0].Addr).Identity, "%s", a)
 			}

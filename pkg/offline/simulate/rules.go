@@ -7,6 +7,7 @@ import (
 	"github.com/weirnet/weir/internal/offline/rulediff"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/target"
 )
 
 // inWords returns a clause as people read it.
@@ -25,7 +26,7 @@ func (c ownedClause) inWords() rulediff.Clause {
 
 	// "world" would hide that a CIDR covers only one address family.
 	if cidr := c.who.CIDR; cidr != nil && cidr.Prefix.Bits() == 0 {
-		out.Peer = cidr.Prefix.String() + strings.TrimPrefix(out.Peer, WorldName)
+		out.Peer = cidr.Prefix.String() + strings.TrimPrefix(out.Peer, target.World)
 	}
 	return out
 }
@@ -62,7 +63,7 @@ func subjectInWords(p *types.Policy) string {
 func (c ownedClause) peerInWords() string {
 	peer := cmp.Or(string(c.who.Name), c.who.Entity)
 	if c.who.CIDR != nil {
-		return regionName(Region{Prefix: c.who.CIDR.Prefix, Except: c.who.CIDR.Except})
+		return regionName(target.Region{Prefix: c.who.CIDR.Prefix, Except: c.who.CIDR.Except})
 	}
 	if peer == "" && c.who.Labels != nil {
 		return inWords(*c.who.Labels) + otherClusters(c.of.Subject, *c.who.Labels)

@@ -210,7 +210,7 @@ func (t *tabulator) legend(shown []*group) []Group {
 		}
 		seen[name] = true
 		if g.isWorld() {
-			t.note(WorldName + " is every outside address that has no row (as a source) or column (as a destination) of its own")
+			t.note(target.World + " is every outside address that has no row (as a source) or column (as a destination) of its own")
 			continue
 		}
 		if g.kin == namePrefix {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/target"
 	wtypes "github.com/weirnet/weir/pkg/types"
 )
 
@@ -133,7 +134,7 @@ func TestADifferenceNamesPairsRulesAndIsolation(t *testing.T) {
 	require.Equal(t, []string{"P x/b ingress[0]"}, d.Changes[6].Old.Rules)
 	require.Equal(t, []string{"P x/b ingressDeny[0]"}, d.Changes[6].New.Rules)
 
-	d, err = Diff(build(t, old), build(t, now), Query{To: WorldName})
+	d, err = Diff(build(t, old), build(t, now), Query{To: target.World})
 	require.NoError(t, err)
 	require.Equal(t, []string{"x/d"}, d.Came, "a new pod may reach the destination")
 

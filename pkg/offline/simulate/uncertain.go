@@ -301,7 +301,7 @@ func (d *differ) asksAbout(c ownedClause) bool {
 	}
 
 	onlyByLabels := c.who.Labels != nil && c.who.Entity == "" && c.who.Name == ""
-	if d.To == WorldName && (c.direction == types.Ingress || onlyByLabels) {
+	if d.To == target.World && (c.direction == types.Ingress || onlyByLabels) {
 		return false
 	}
 	return d.Ports == nil || slices.ContainsFunc(d.Ports, func(p target.Port) bool { return mayBePort(c.port, ipv4.key(p)) })

@@ -95,11 +95,6 @@ const (
 	ImplicitPrecedence Precedence = ClassImplicit
 )
 
-// UnknownPodPrecedence beats every rule.
-//
-// Deprecated: a deny for unknown pods has the precedence of the rule that causes it.
-const UnknownPodPrecedence = ^Precedence(0)
-
 // Entry is the value of a policy map for a key.
 type Entry struct {
 	Precedence Precedence

@@ -1,2 +1,0 @@
-// Package nodetest is empty, and stays because releases had it. Its tests are in test/cni.
-package nodetest

@@ -1,4 +1,0 @@
-package loader
-
-// Deprecated: Use Handle.
-func (p Program) FD() int { return p.prog.FD() }
