@@ -1,9 +1,11 @@
 package drift
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 
 	"github.com/cilium/ebpf"
@@ -159,7 +161,7 @@ func (v *victim) state() map[string]string {
 	v.must(v.Node().Do(func() error {
 		table, conf := route.Table(route.MainTable), "/conf/"+v.pod.Interface.HostName
 		s["link"], s["address"] = fmt.Sprint(link.ByIndex(v.pod.Interface.HostIndex)), fmt.Sprint(link.HasNodeAddress(gateway))
-		s["routes"], s["pools"], s["nft"] = fmt.Sprint(table.List()), fmt.Sprint(table.Unreachable()), fmt.Sprint(ruleset.Read(v.t.Context()))
+		s["routes"], s["pools"], s["nft"] = fmt.Sprint(table.List()), fmt.Sprint(table.Unreachable()), nftListing(v.t.Context())
 		for _, path := range []string{"/proc/sys/net/ipv4/ip_forward", "/proc/sys/net/ipv4" + conf + "/forwarding", "/proc/sys/net/ipv6" + conf + "/disable_ipv6", v.Dir() + "/cni/10-weir.conflist"} {
 			text, _ := os.ReadFile(path)
 			s[path] = string(text)
@@ -167,4 +169,10 @@ func (v *victim) state() map[string]string {
 		return nil
 	}))
 	return s
+}
+
+// nftListing returns Weir's table without its counters, or nft's complaint.
+func nftListing(ctx context.Context) string {
+	text, err := exec.CommandContext(ctx, "nft", "--stateless", "list table "+ruleset.Table).CombinedOutput()
+	return fmt.Sprint(string(text), err)
 }

@@ -7,7 +7,7 @@
 // without rights, and ends routing loops. With encryption it drops plaintext between nodes.
 // In chained mode it only lowers the TTL of the clients that the node masquerades.
 // Rules.Apply puts the table in force, and List shows whether somebody has changed it.
-// Only the deprecated functions of text.go run nft; the tests compare the table with theirs.
+// The package never runs nft. Its tests compare the table with one that nft makes from text.
 //
 // # Neighbours
 //

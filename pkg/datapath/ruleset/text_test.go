@@ -24,8 +24,6 @@ type family struct {
 var families = []family{{"ip", "ipv4_addr", 32}, {"ip6", "ipv6_addr", 128}}
 
 // Text returns the body of the table in nft's syntax; empty: no table is needed.
-//
-// Deprecated: Use Apply.
 func (r Rules) Text() string {
 	var b strings.Builder
 	if len(r.Guarded) > 0 {
@@ -146,8 +144,6 @@ func set(b *strings.Builder, name, declaration string, elements []string) {
 }
 
 // Write replaces the table by a result of Rules.Text. An empty text removes the table.
-//
-// Deprecated: It runs nft, whose sets can crash other versions of nft. Use Rules.Apply.
 func Write(ctx context.Context, text string) error {
 	script := fmt.Sprintf("add table %[1]s\ndelete table %[1]s\n", Table)
 	if text != "" {
@@ -159,8 +155,6 @@ func Write(ctx context.Context, text string) error {
 
 // Read returns nft's listing of the table, without counters; empty: there is no table. The
 // error wraps exec.ErrNotFound if nft is not installed.
-//
-// Deprecated: Use List, which needs no nft.
 func Read(ctx context.Context) (string, error) {
 	tables, err := runNft(ctx, "", "list tables")
 	if err != nil || !strings.Contains(tables, "table "+Table+"\n") {
