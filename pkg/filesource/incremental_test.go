@@ -27,18 +27,19 @@ import (
 // keyedMirror gives its changes to the pipeline one by one, as pkg/k8s does.
 type keyedMirror struct {
 	fakeMirror
-	sink  objects.Sink
 	texts map[string]string // by kind/key
 }
 
-func (m *keyedMirror) Subscribe(sink objects.Sink) bool {
+func (m *keyedMirror) Subscribe(sink objects.Sink) {
 	m.sink = sink
 	for id, text := range m.texts {
 		kind, key, _ := strings.Cut(id, "/")
 		sink.UpdateText(kind, key, &text, "")
 	}
-	return true
 }
+
+// send does nothing, because set has given each change.
+func (*keyedMirror) send([]source.Kind) {}
 
 // set stores an object that is written in YAML, or deletes the one with its name.
 func (m *keyedMirror) set(t *testing.T, object string, exists bool) {

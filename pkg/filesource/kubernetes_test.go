@@ -10,19 +10,28 @@ import (
 	"github.com/cilium/statedb"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
+// fakeMirror gives whole lists to the pipeline. The helper scan makes it send them.
 type fakeMirror struct {
+	sink                                         objects.Sink
 	namespaces, pods, services, policies, groups map[string]string
 	restored                                     []string
 }
 
-func (m *fakeMirror) Restore(kind, key string) { m.restored = append(m.restored, kind+" "+key) }
-func (m *fakeMirror) Changed() <-chan struct{} { return nil }
-func (m *fakeMirror) Accept()                  { clear(m.policies) }
+func (m *fakeMirror) Restore(kind, key string)    { m.restored = append(m.restored, kind+" "+key) }
+func (m *fakeMirror) Subscribe(sink objects.Sink) { m.sink = sink }
+func (m *fakeMirror) send(lists []source.Kind)    { m.sink.ReplaceTexts(lists) }
+
+func (m *fakeMirror) Accept() {
+	clear(m.policies)
+	m.send(m.Kinds())
+}
+
 func (m *fakeMirror) Kinds() []source.Kind {
 	return []source.Kind{{Name: "Namespace", Objects: m.namespaces}, {Name: "Pod", Objects: m.pods},
 		{Name: "Service", Objects: m.services}, {Name: "NetworkPolicy", Stored: true, Objects: m.policies},
@@ -119,6 +128,7 @@ func TestAServiceThatWaitsForKeysHoldsBackNoOtherObject(t *testing.T) {
 	require.NoError(t, err)
 
 	m.services["x/s"], m.policies = fmt.Sprintf(service, "controller-uid"), policyJSON(`{"podSelector":{}}`)
+	m.send(m.Kinds())
 	for _, key := range []string{"app", "controller-uid"} {
 		require.NoError(t, s.Scan())
 		require.Contains(t, repo.policies, "NetworkPolicy/x/deny")

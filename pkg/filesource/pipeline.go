@@ -17,15 +17,10 @@ type Mirror interface {
 	Restore(kind, key string)
 	// Kinds returns all objects. Namespaces come before pods.
 	Kinds() []source.Kind
-	// Changed has a value after objects have changed.
-	Changed() <-chan struct{}
+	// Subscribe makes the mirror give all changes to a sink.
+	Subscribe(objects.Sink)
 	// Accept gives up the objects that are source.Held.
 	Accept()
-}
-
-// subscriber is a Mirror that can give its changes by key. Each scan compares all objects of another one.
-type subscriber interface {
-	Subscribe(objects.Sink) (accepted bool)
 }
 
 // openPipeline gives the pipeline the stored versions of the folders. unknown is as in ingest.Config.
@@ -85,9 +80,7 @@ func (s *Source) Restore() error {
 	for _, path := range p.StoredPaths() {
 		s.cfg.Mirror.Restore(ingest.ObjectAt(path))
 	}
-	if m, ok := s.cfg.Mirror.(subscriber); ok {
-		s.byEvents = m.Subscribe(p)
-	}
+	s.cfg.Mirror.Subscribe(p)
 	return nil
 }
 

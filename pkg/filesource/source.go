@@ -70,16 +70,15 @@ type Source struct {
 
 	pipeline atomic.Pointer[ingest.Pipeline] // nil before the first scan
 
-	mu       sync.Mutex // one scan at a time; guards the pipeline and what follows
-	started  time.Time
-	store    *lastgood.Store // nil before the first scan
-	upgrade  bool            // the last agent was an older one that had no index
-	former   []string        // files of an older agent that are being taken over
-	folders  []*folder
-	api      map[string]*file   // policies put through the API, by resource id
-	inForce  map[string][]entry // as the pipeline has them, by path
-	wake     time.Duration      // after the last scan
-	byEvents bool               // the mirror gives its changes to the pipeline itself
+	mu      sync.Mutex // one scan at a time; guards the pipeline and what follows
+	started time.Time
+	store   *lastgood.Store // nil before the first scan
+	upgrade bool            // the last agent was an older one that had no index
+	former  []string        // files of an older agent that are being taken over
+	folders []*folder
+	api     map[string]*file   // policies put through the API, by resource id
+	inForce map[string][]entry // as the pipeline has them, by path
+	wake    time.Duration      // after the last scan
 }
 
 // New returns a source that has read nothing yet.
@@ -134,12 +133,8 @@ func (s *Source) scan(accept string) error {
 // scanWith does the same as scan, with a new set of policies of the API. Files that wait for
 // label keys or prefixes do not hold back the others, unless a folder is accepted, which is all or nothing.
 func (s *Source) scanWith(accept string, api map[string]*file) error {
-	p := s.pipeline.Load()
-	if s.HasMirror() && !s.byEvents {
-		p.ReplaceTexts(s.cfg.Mirror.Kinds())
-	}
 	defer s.tell()
-	return p.Commit(s.request(accept, api))
+	return s.pipeline.Load().Commit(s.request(accept, api))
 }
 
 func (s *Source) request(accept string, api map[string]*file) ingest.Request {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/filesource/lastgood"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
@@ -75,6 +76,9 @@ func put(t *testing.T, dir, name, text string) {
 
 func scan(t *testing.T, s *Source) {
 	t.Helper()
+	if m, ok := s.cfg.Mirror.(interface{ send([]source.Kind) }); ok {
+		m.send(s.cfg.Mirror.Kinds())
+	}
 	if err := s.Scan(); err != nil {
 		t.Fatal(err)
 	}

@@ -67,15 +67,11 @@ func (s *Source) Run(ctx context.Context) error {
 	timer := time.NewTimer(settle)
 	defer timer.Stop()
 	w.follow(s.cfg.Dirs)
-	s.mu.Lock()
-	p, byEvents := s.pipeline.Load(), s.byEvents
-	s.mu.Unlock()
-	var mirrored, events <-chan struct{}
-	if byEvents {
+	var events <-chan struct{}
+	if s.HasMirror() {
+		p := s.pipeline.Load()
 		p.GoLive()
 		events = p.Changed()
-	} else if s.HasMirror() {
-		mirrored = s.cfg.Mirror.Changed()
 	}
 	defer s.compact()
 	var first time.Time // time of the oldest change that was not looked at yet
@@ -95,8 +91,6 @@ func (s *Source) Run(ctx context.Context) error {
 				return errors.New("watching folders: the watcher ended")
 			}
 			soon()
-		case <-mirrored:
-			soon()
 		case <-events:
 			if mustRetry := s.followEvents(); mustRetry && !retrying && first.IsZero() {
 				timer.Reset(whileIn)
@@ -113,7 +107,7 @@ func (s *Source) Run(ctx context.Context) error {
 			if w.follow(s.cfg.Dirs) {
 				next = settle // files may have come before the watch
 			}
-			if mustRetry || !byEvents || len(s.cfg.Dirs) > 0 {
+			if mustRetry || !s.HasMirror() || len(s.cfg.Dirs) > 0 {
 				timer.Reset(next)
 				retrying = mustRetry
 			}

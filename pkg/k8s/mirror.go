@@ -36,9 +36,6 @@ type Config struct {
 
 	Pools    bool // the pod prefixes of Nodes come from their WeirNodes
 	Versions bool // kinds of policies with a status have a Version
-	// ByKey lets pkg/filesource subscribe to the changes. Kinds then has no pods, Namespaces,
-	// Services and slices, and Changed stays silent about them.
-	ByKey bool
 
 	EgressGateway bool // CiliumEgressGatewayPolicies are read
 }
@@ -48,7 +45,6 @@ type Mirror struct {
 	cfg      Config
 	synced   chan struct{}
 	listed   chan struct{} // closes when all kinds but the workloads are known
-	changed  chan struct{}
 	unstored chan struct{} // the record has changed
 
 	mu       sync.Mutex // guards what follows, and the reflections
@@ -58,8 +54,7 @@ type Mirror struct {
 	inSync   bool
 	isListed bool
 
-	sink        objects.Sink // nil: none; it does not change once the mirror runs
-	running     bool
+	sink        objects.Sink  // nil: none; it does not change once the mirror runs
 	session     session       // the last one
 	nextSession chan struct{} // closes when another one begins
 
@@ -111,7 +106,7 @@ func (t *trouble) set(err error) {
 
 // New reads the record of the last agent, and sends no request.
 func New(cfg Config) *Mirror {
-	m := &Mirror{cfg: cfg, synced: make(chan struct{}), listed: make(chan struct{}), changed: make(chan struct{}, 1), unstored: make(chan struct{}, 1), nextSession: make(chan struct{})}
+	m := &Mirror{cfg: cfg, synced: make(chan struct{}), listed: make(chan struct{}), unstored: make(chan struct{}, 1), nextSession: make(chan struct{})}
 	m.record = load[record](cfg.DataDir, recordFile, cfg.Logger)
 	former := m.record.Kinds
 	m.record.Kinds = map[string]*kindRecord{}
@@ -143,15 +138,12 @@ func (m *Mirror) Restore(kind, key string) {
 	}
 }
 
-// Subscribe makes the mirror give all changes to a sink. It is for Weir's own programs, and
-// refuses without Config.ByKey, or once the mirror runs.
-func (m *Mirror) Subscribe(sink objects.Sink) (accepted bool) {
+// Subscribe makes the mirror give all changes to a sink. Kinds then has no pods, Namespaces,
+// Services and slices. Call it before Run.
+func (m *Mirror) Subscribe(sink objects.Sink) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if accepted = m.cfg.ByKey && !m.running; accepted {
-		m.sink = sink
-	}
-	return accepted
+	m.sink = sink
 }
 
 // Synced returns a channel that closes when the mirror is in sync for the first time.
@@ -163,9 +155,6 @@ func (m *Mirror) IsAway() bool {
 	defer m.mu.Unlock()
 	return m.away.err != nil
 }
-
-// Changed returns a channel for one reader, which has a value after objects have changed.
-func (m *Mirror) Changed() <-chan struct{} { return m.changed }
 
 // Kinds returns the objects of all kinds at one moment. Namespaces come before pods.
 func (m *Mirror) Kinds() (out []source.Kind) {
@@ -258,7 +247,6 @@ func (m *Mirror) touch(r *reflection) {
 	if r.shown, r.unsent = nil, true; r.name == weirNodes.name {
 		m.touch(m.kind("Node"))
 	}
-	wait.Signal(m.changed)
 	if r.isPolicy() {
 		wait.Signal(m.unstored)
 	}
@@ -377,7 +365,6 @@ func (m *Mirror) apply(r *reflection, event string, meta metadata, text string) 
 	if now == nil || old != text || held {
 		m.touch(r)
 	}
-	wait.Signal(m.changed)
 	if held {
 		delete(r.Missing, key)
 		m.warn()

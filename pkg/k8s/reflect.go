@@ -39,7 +39,7 @@ func (m *Mirror) Run(ctx context.Context) {
 	var workers sync.WaitGroup
 	defer workers.Wait()
 	workers.Go(func() { m.storeRecords(ctx) })
-	m.update(func() { m.running = true })
+	m.update(func() {}) // warns of what the record of the last agent holds
 	for _, r := range m.kinds {
 		if r.isWorkload() {
 			workers.Go(func() { m.followWorkloads(ctx, r) })

@@ -37,7 +37,7 @@ func (c Config) newMirror(warnings *health.Registry, log *slog.Logger) *k8s.Mirr
 	if c.Kubernetes == nil {
 		return nil
 	}
-	return k8s.New(k8s.Config{Client: c.Kubernetes, DataDir: c.DataDir, Warnings: warnings, Logger: log, Pools: c.Pool != "", Versions: c.Announce, ByKey: true,
+	return k8s.New(k8s.Config{Client: c.Kubernetes, DataDir: c.DataDir, Warnings: warnings, Logger: log, Pools: c.Pool != "", Versions: c.Announce,
 		EgressGateway: c.EgressGateway})
 }
 
