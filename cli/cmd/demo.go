@@ -192,7 +192,7 @@ func (a *app) explainPairs(ctx context.Context, l *lab.Lab, folder string, pairs
 		if err != nil {
 			return err
 		}
-		e, err := agent.Why(ctx, q.from, q.to, q.port, q.proto)
+		e, err := agent.Why(ctx, q.from, q.to, q.port, q.proto, client.Request{})
 		if err != nil {
 			return err
 		}

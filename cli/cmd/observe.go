@@ -136,7 +136,7 @@ func (a *app) readFlows(ctx context.Context, q flowQuery, emit func(json []byte)
 	endless := q.follow && q.first == 0 && q.until.IsZero()
 	for waiting := false; ; {
 		connected := false
-		err := agent.RawFlows(ctx, p, func() { connected = true }, emit)
+		err := agent.Flows(ctx, p, func() { connected = true }, emit)
 		switch {
 		case err == nil && !q.follow:
 			return ctx.Err() // an interrupted answer is incomplete

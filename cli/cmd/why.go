@@ -60,7 +60,7 @@ func (a *app) runWhy(c *cobra.Command, args []string, o *whyOptions) error {
 	case wanted:
 		e, err = a.whyInCluster(c.Context(), q, o)
 	default:
-		e, err = a.agent().WhyRequest(c.Context(), q.from, q.to, q.port, q.proto, o.request)
+		e, err = a.agent().Why(c.Context(), q.from, q.to, q.port, q.proto, o.request)
 	}
 	if err != nil {
 		return err

@@ -53,7 +53,7 @@ type run struct {
 // Check waits for its pods for at most patience. It may return cells together with an error.
 func Check(ctx context.Context, c remote.Cluster, patience time.Duration) (cells []Cell, err error) {
 	r := &run{Cluster: c, namespace: "weir-check-" + strings.ToLower(rand.Text()[:6])}
-	all, err := c.Select(ctx, kubeapi.Query{Resource: "nodes"})
+	all, err := c.Get(ctx, kubeapi.Query{Resource: "nodes"})
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +80,7 @@ func Check(ctx context.Context, c remote.Cluster, patience time.Duration) (cells
 	if err := r.awaitPods(ctx, patience); err != nil {
 		return nil, err
 	}
-	services, err := c.Select(ctx, kubeapi.Query{Resource: "services", Namespace: r.namespace})
+	services, err := c.Get(ctx, kubeapi.Query{Resource: "services", Namespace: r.namespace})
 	if err != nil {
 		return nil, err
 	}
@@ -131,7 +131,7 @@ func (r *run) untried(ctx context.Context, nodes []remote.Object) (out []Cell) {
 // awaitPods returns when all pods run, or the time is over.
 func (r *run) awaitPods(ctx context.Context, patience time.Duration) error {
 	for end := time.Now().Add(patience); ; {
-		pods, err := r.Select(ctx, kubeapi.Query{Resource: "pods", Namespace: r.namespace, Fields: kubeapi.Running})
+		pods, err := r.Get(ctx, kubeapi.Query{Resource: "pods", Namespace: r.namespace, Fields: kubeapi.Running})
 		r.clients, r.servers = map[string]remote.Object{}, map[string]remote.Object{}
 		for _, p := range pods {
 			if p.Metadata.Labels["role"] == "client" {

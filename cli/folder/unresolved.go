@@ -58,7 +58,7 @@ func (f *Folder) unresolvedRules() map[string]unresolvedRule {
 			continue // see UnjudgedChanges
 		}
 
-		translation, _ := k8s.TranslateTraced(o, options) // Read has reported a wrong one
+		translation, _ := k8s.Translate(o, options) // Read has reported a wrong one
 		for _, m := range translation.Missing {
 			path := strings.Split(m.Path, ".") // such as specs[0].egress[1].toServices[0]
 			if len(path) < 3 {

@@ -39,7 +39,7 @@ func Matrix(ctx context.Context, l *lab.Lab, timeout time.Duration) (_ *Outcome,
 		targets = append(targets, services...)
 	}
 	p.Results = l.Matrix(l.Sources(), targets)
-	if p.Denials, err = SendAcross(ctx, running, p.Results, lab.ProbeOptions{Timeout: timeout}); err != nil {
+	if p.Denials, err = Send(ctx, running, p.Results, lab.ProbeOptions{Timeout: timeout}); err != nil {
 		return nil, err
 	}
 	for i, r := range p.Results {
@@ -87,7 +87,7 @@ func nodeAt(l *lab.Lab, a netip.Addr) *lab.Lab {
 // askIngress asks the destination's agent about a flow that another node has denied or
 // redirected at egress. So the table does not depend on where the pods run.
 func (p *Outcome) askIngress(ctx context.Context, agent *client.Client, f lab.Flow, dst netip.AddrPort) error {
-	e, err := agent.Why(ctx, f.Src.Addr().String(), dst.Addr().String(), fmt.Sprint(dst.Port()), f.Proto.String())
+	e, err := agent.Why(ctx, f.Src.Addr().String(), dst.Addr().String(), fmt.Sprint(dst.Port()), f.Proto.String(), client.Request{})
 	if err == nil && e.Ingress != nil && e.Ingress.Verdict == gen.VerdictDeny {
 		p.Denials[f] = append(p.Denials[f], lab.Denial{Direction: "ingress", Rule: e.Ingress.Rule.Text + " (by weir why: the packet did not leave its node)"})
 	}

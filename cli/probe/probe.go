@@ -127,15 +127,10 @@ type Outcome struct {
 	Stopped []string // nodes whose agent does not run
 }
 
-// Send sends the flows of results and returns the denials that the agent reported. A
+// Send sends the flows of results and returns the denials that the agents reported. A
 // flow that got neither an answer nor a denial is sent once more with three times the
 // timeout, because on a busy machine a packet may take longer than a probe waits.
-func Send(ctx context.Context, agent *client.Client, results []lab.Result, opt lab.ProbeOptions) (map[lab.Flow][]lab.Denial, error) {
-	return SendAcross(ctx, []*client.Client{agent}, results, opt)
-}
-
-// SendAcross does the same as Send with the agents of several nodes.
-func SendAcross(ctx context.Context, agents []*client.Client, results []lab.Result, opt lab.ProbeOptions) (map[lab.Flow][]lab.Denial, error) {
+func Send(ctx context.Context, agents []*client.Client, results []lab.Result, opt lab.ProbeOptions) (map[lab.Flow][]lab.Denial, error) {
 	denials, err := sendOnce(ctx, agents, results, opt)
 	if err != nil {
 		return nil, err

@@ -27,7 +27,7 @@ type Cluster struct {
 	Namespace string // of the agents' pods
 	Kubectl   func(ctx context.Context, stdin string, args ...string) ([]byte, error)
 
-	// API is weir's built-in client, which then replaces Kubectl for all but Get. Other programs leave it nil.
+	// API is weir's built-in client, which replaces Kubectl unless it is nil.
 	API kubeapi.API
 }
 
@@ -77,33 +77,22 @@ type Owner struct {
 	Controller bool
 }
 
-// Get lists objects by "kubectl get", without those that are being deleted.
-func (c Cluster) Get(ctx context.Context, args ...string) ([]Object, error) {
-	items, err := kubeapi.Kubectl(c.Kubectl).Get(ctx, args...)
-	return presentObjects(items, err, args)
-}
-
-// Select is Get with a typed query.
-func (c Cluster) Select(ctx context.Context, q kubeapi.Query) ([]Object, error) {
+// Get lists objects, without those that are being deleted.
+func (c Cluster) Get(ctx context.Context, q kubeapi.Query) ([]Object, error) {
 	items, err := c.Calls().Select(ctx, q)
-	return presentObjects(items, err, q.Args())
-}
-
-// presentObjects decodes the answer to "kubectl get ARGS", without the objects that are being deleted.
-func presentObjects(items []json.RawMessage, err error, args []string) ([]Object, error) {
 	objects := make([]Object, len(items))
 	for i := 0; i < len(items) && err == nil; i++ {
 		err = json.Unmarshal(items[i], &objects[i])
 	}
 	if err != nil {
-		return nil, fmt.Errorf("list the %s: %w; check that this works: kubectl get %s", args[0], err, strings.Join(args, " "))
+		return nil, fmt.Errorf("list the %s: %w; check that this works: kubectl get %s", q.Resource, err, strings.Join(q.Args(), " "))
 	}
 	return slices.DeleteFunc(objects, func(o Object) bool { return o.Metadata.DeletionTimestamp != "" }), nil
 }
 
 // Agents returns the running pods of the agents by node.
 func (c Cluster) Agents(ctx context.Context) (map[string]Object, error) {
-	pods, err := c.Select(ctx, kubeapi.Query{Resource: "pods", Namespace: c.Namespace, Fields: kubeapi.Running})
+	pods, err := c.Get(ctx, kubeapi.Query{Resource: "pods", Namespace: c.Namespace, Fields: kubeapi.Running})
 	return c.AgentsAmong(pods), err
 }
 
@@ -155,7 +144,7 @@ type NodeStatus struct {
 
 // Statuses asks the agents of all nodes. It fails only if nodes or pods cannot be listed.
 func (c Cluster) Statuses(ctx context.Context) ([]NodeStatus, error) {
-	nodes, err := c.Select(ctx, kubeapi.Query{Resource: "nodes"})
+	nodes, err := c.Get(ctx, kubeapi.Query{Resource: "nodes"})
 	if err != nil {
 		return nil, err
 	}

@@ -45,7 +45,7 @@ type Pod struct {
 // Find returns the pods in the order of their namespaces and names. It fails only if the pods cannot be listed.
 func Find(ctx context.Context, c remote.Cluster) ([]Pod, error) {
 	// The pods are read first: each that runs by then has its endpoint when the agent is asked.
-	running, err := c.Select(ctx, kubeapi.Query{Resource: "pods", AllNamespaces: true, Fields: kubeapi.Running})
+	running, err := c.Get(ctx, kubeapi.Query{Resource: "pods", AllNamespaces: true, Fields: kubeapi.Running})
 	if err != nil {
 		return nil, err
 	}

@@ -16,7 +16,7 @@ type Policy struct {
 
 // Translate translates a policy with the objects that it may refer to, or with nil.
 func Translate(object k8s.Object, references *k8s.References, o Options) (*Policy, error) {
-	tr, err := k8s.TranslateTraced(object, k8s.Options{ClusterName: o.ClusterName, References: references, IngressPods: o.IngressPods})
+	tr, err := k8s.Translate(object, k8s.Options{ClusterName: o.ClusterName, References: references, IngressPods: o.IngressPods})
 	if err != nil {
 		return nil, err
 	}

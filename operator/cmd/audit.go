@@ -50,7 +50,7 @@ func (o *operator) ensurePolicyCRDs(ctx context.Context, client dynamic.Interfac
 // reportValidity keeps the condition Valid until ctx ends. Cilium has a condition of the same name.
 func (o *operator) reportValidity(ctx context.Context, client dynamic.Interface) {
 	if !o.enforcesNothing() {
-		status.Run(ctx, client, o.log)
+		status.Run(ctx, client, o.log, nil)
 		return
 	}
 
@@ -67,5 +67,5 @@ func (o *operator) reportValidity(ctx context.Context, client dynamic.Interface)
 		skipped = append(skipped, ciliumGroup)
 	}
 	o.log.Info("nothing is enforced, so the CRDs and policies of other products are left alone", "groups", skipped)
-	status.RunExcept(ctx, client, o.log, skipped)
+	status.Run(ctx, client, o.log, skipped)
 }

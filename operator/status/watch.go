@@ -46,15 +46,11 @@ var kinds = func() (all []kind) {
 
 // Run reports on all policies until the context ends. It logs failures and tries again. A kind
 // whose CRD is installed later is found within a minute.
-func Run(ctx context.Context, client dynamic.Interface, log *slog.Logger) {
-	RunExcept(ctx, client, log, nil)
-}
-
-// RunExcept is Run without the kinds of some API groups.
-func RunExcept(ctx context.Context, client dynamic.Interface, log *slog.Logger, groups []string) {
+// The kinds of the API groups in skipped are left out.
+func Run(ctx context.Context, client dynamic.Interface, log *slog.Logger, skipped []string) {
 	var wg sync.WaitGroup
 	for _, k := range kinds {
-		if slices.Contains(groups, k.group) {
+		if slices.Contains(skipped, k.group) {
 			continue
 		}
 		wg.Go(func() { k.follow(ctx, client, log.With("resource", k.resource)) })

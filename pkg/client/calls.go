@@ -237,11 +237,6 @@ func (c *Client) IPs(ctx context.Context, p gen.ListIPsParams) ([]gen.IPEntry, e
 	return v, err
 }
 
-// Why asks which rules decide a connection; port and proto may be empty.
-func (c *Client) Why(ctx context.Context, from, to, port, proto string) (gen.Explanation, error) {
-	return c.WhyRequest(ctx, from, to, port, proto, Request{})
-}
-
 // Request is an HTTP request ("GET /path"; headers as "Name: value"), the name of a DNS
 // query, or a TLS ClientHello. The zero value is none.
 type Request struct {
@@ -254,23 +249,19 @@ type Request struct {
 	Engine     string // another plugin that enforces the NetworkPolicies too
 
 	EngineKinds []string // the further kinds that it enforces
+
+	Each bool // each connection of a question about many ends is a part of its own
 }
 
-// WhyRequest is like Why, for a request on the connection.
-func (c *Client) WhyRequest(ctx context.Context, from, to, port, proto string, r Request) (gen.Explanation, error) {
-	return c.why(ctx, from, to, port, proto, r, nil)
-}
-
-// WhyEach is like WhyRequest, but each connection of a question about many ends is a part of its own.
-func (c *Client) WhyEach(ctx context.Context, from, to, port, proto string, r Request) (gen.Explanation, error) {
-	return c.why(ctx, from, to, port, proto, r, new(true))
-}
-
-func (c *Client) why(ctx context.Context, from, to, port, proto string, r Request, each *bool) (gen.Explanation, error) {
-	p := &gen.GetWhyParams{Each: each, Flow: optional(r.Flow), From: from, To: to, Port: optional(port), Proto: optional(proto),
+// Why asks which rules decide a connection, or a request on it; port and proto may be empty.
+func (c *Client) Why(ctx context.Context, from, to, port, proto string, r Request) (gen.Explanation, error) {
+	p := &gen.GetWhyParams{Flow: optional(r.Flow), From: from, To: to, Port: optional(port), Proto: optional(proto),
 		HTTP: optional(r.HTTP), Host: optional(r.Host), Header: r.Headers, DNS: optional(r.DNS), ServerName: optional(r.ServerName)}
 	p.Engine = optional(r.Engine)
 	p.EngineKind = r.EngineKinds
+	if r.Each {
+		p.Each = &r.Each
+	}
 	if r.ECH {
 		p.Ech = &r.ECH
 	}

@@ -217,7 +217,7 @@ func TestEveryOperationAgreesWithTheSpecInBothDirections(t *testing.T) {
 	one := "10.0.0.7"
 	_, err = c.IPs(ctx, gen.ListIPsParams{IP: &one})
 	ok(err)
-	why, err := c.Why(ctx, "shop/web", "10.0.0.9", "80", "")
+	why, err := c.Why(ctx, "shop/web", "10.0.0.9", "80", "", Request{})
 	ok(err)
 	require.Equal(t, gen.VerdictDeny, why.Verdict)
 	require.Nil(t, why.Ingress)

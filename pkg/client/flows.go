@@ -19,7 +19,7 @@ import (
 // error of emit. started is called once the agent has subscribed; nil is fine.
 func (c *Client) Monitor(ctx context.Context, p gen.GetMonitorParams, started func(), emit func(gen.Event) error) error {
 	const what = "follow the events"
-	err := c.events(ctx, what, func() (*http.Response, error) { return c.api.GetMonitor(ctx, &p) }, started, decoding(what, emit))
+	err := c.events(ctx, what, func() (*http.Response, error) { return c.api.GetMonitor(ctx, &p) }, started, Decoding(what, emit))
 	if err == nil && ctx.Err() == nil {
 		return c.streamEnded(what)
 	}
@@ -28,12 +28,8 @@ func (c *Client) Monitor(ctx context.Context, p gen.GetMonitorParams, started fu
 
 // Flows is like Monitor for the flows of the history. It also returns nil after the last
 // flow that was asked for.
-func (c *Client) Flows(ctx context.Context, p gen.GetFlowsParams, started func(), emit func(gen.Event) error) error {
-	return c.RawFlows(ctx, p, started, decoding("read the flows", emit))
-}
-
-// RawFlows is Flows with the JSON text of each flow, which emit must not keep.
-func (c *Client) RawFlows(ctx context.Context, p gen.GetFlowsParams, started func(), emit func([]byte) error) error {
+// emit gets the JSON text of each flow and must not keep it; see Decoding.
+func (c *Client) Flows(ctx context.Context, p gen.GetFlowsParams, started func(), emit func([]byte) error) error {
 	return c.events(ctx, "read the flows", func() (*http.Response, error) { return c.api.GetFlows(ctx, &p) }, started, emit)
 }
 
@@ -51,7 +47,8 @@ func badEvent(what string, err error) error {
 	return v1.Errorf(v1.CodeInternal, "compare the versions with weir version", "%s: read an event: %w", what, err)
 }
 
-func decoding(what string, emit func(gen.Event) error) func([]byte) error {
+// Decoding turns a receiver of events into one of their JSON texts. what names the call in errors.
+func Decoding(what string, emit func(gen.Event) error) func([]byte) error {
 	return func(text []byte) error {
 		var e gen.Event
 		if err := json.Unmarshal(text, &e); err != nil {

@@ -17,7 +17,7 @@ import (
 
 // history has drops to the ports 1 to 4.
 func history() *ring.Ring {
-	r := ring.New(8)
+	r := ring.New(&flow.Origin{}, 8)
 	for port := range uint16(4) {
 		r.Put(flow.Flow{Time: now, Type: flow.Drop, Source: flow.Peer{End: &flow.End{}}, Destination: flow.Peer{Port: port + 1, End: &flow.End{Identity: 2}}})
 	}
@@ -27,7 +27,7 @@ func history() *ring.Ring {
 func tryFlows(t *testing.T, c *Client) {
 	var got []gen.EventPeer
 	p := gen.GetFlowsParams{Number: 2, Deny: new(`[{"port":["3"]}]`), Mask: []string{"destination.port"}, Since: &now}
-	require.NoError(t, c.Flows(t.Context(), p, nil, func(e gen.Event) error { got = append(got, e.Destination); return nil }))
+	require.NoError(t, c.Flows(t.Context(), p, nil, Decoding("read the flows", func(e gen.Event) error { got = append(got, e.Destination); return nil })))
 	require.Equal(t, []gen.EventPeer{{Port: 2}, {Port: 4}}, got)
 	for _, bad := range []gen.GetFlowsParams{{Allow: new(`{}`)}, {Deny: new(`[{"colour":["red"]}]`)}, {Mask: []string{"time.wall"}}} {
 		require.Equal(t, v1.CodeInvalid, v1.CodeOf(c.Flows(t.Context(), bad, nil, nil)))
@@ -65,7 +65,7 @@ func TestAStreamThatTheAgentEndsInsideAnEventIsAnError(t *testing.T) {
 		"in order": func(*http.Request) {},
 		"abruptly": func(*http.Request) { panic(http.ErrAbortHandler) },
 	} {
-		err := stopInsideAnEvent(t, end).Flows(t.Context(), gen.GetFlowsParams{}, nil, func(gen.Event) error { return nil })
+		err := stopInsideAnEvent(t, end).Flows(t.Context(), gen.GetFlowsParams{}, nil, Decoding("read the flows", func(gen.Event) error { return nil }))
 		require.Equal(t, v1.CodeUnreachable, v1.CodeOf(err), name)
 	}
 }

@@ -37,6 +37,6 @@ func tryNames(t *testing.T, c *Client) {
 	require.Equal(t, 1, cleaned.Addresses)
 	_, err = c.CleanFQDNs(t.Context(), "http://a")
 	require.Equal(t, v1.CodeInvalid, v1.CodeOf(err))
-	_, err = c.WhyRequest(t.Context(), "shop/web", "10.0.0.9", "80", "", Request{HTTP: "GET /", Headers: []string{"A: b,c", "no colon"}})
+	_, err = c.Why(t.Context(), "shop/web", "10.0.0.9", "80", "", Request{HTTP: "GET /", Headers: []string{"A: b,c", "no colon"}})
 	require.ErrorContains(t, err, `"no colon" is not a header`)
 }

@@ -23,7 +23,7 @@ func TestNoRouteIsPrunedBeforeTheSourcesAreInSync(t *testing.T) {
 		ip addr add 192.0.2.1/24 dev eth0; ip route add 10.0.2.0/24 via 192.0.2.2 proto 87`).CombinedOutput()
 	require.NoError(t, err, string(out))
 	defer exec.Command("ip", "link", "del", "eth0").Run()
-	rows, err := tables.New(statedb.New())
+	rows, err := tables.New(statedb.New(), nil)
 	require.NoError(t, err)
 	c := New(Settings{MultiNode: true, DirectRoutes: true, Table: route.MainTable}, rows, nil, func() bool { return true })
 	peers, err := nodemap.OpenTunnels(root)

@@ -13,7 +13,7 @@ import (
 )
 
 func TestThePodOfADeletedNodeIsNoReasonToSetPodCIDRs(t *testing.T) {
-	rows, err := tables.New(statedb.New())
+	rows, err := tables.New(statedb.New(), nil)
 	require.NoError(t, err)
 	c := &Cluster{tables: rows}
 	address := netip.MustParseAddr("10.244.2.9")

@@ -61,7 +61,7 @@ func (c *Conditions) needsClientAddress(backend netip.AddrPort, proto types.Prot
 	}
 
 	allows := func(id, where identity.NumericIdentity) bool {
-		return sp.Matching(c.Policies.Index(), policytypes.Ingress, id, where, proto, backend.Port())[0].Entry.Verdict == policytypes.Allow
+		return sp.Matching(nil, c.Policies.Index(), policytypes.Ingress, id, where, proto, backend.Port())[0].Entry.Verdict == policytypes.Allow
 	}
 	world := ipcache.WorldOf(backend.Addr())
 	if allows(world, identity.ForwardedOf(backend.Addr())) {

@@ -20,7 +20,7 @@ func parserConflicts(answer repository.Resolved, x *policy.Index) (out []health.
 			continue
 		}
 		var rules []string
-		for _, m := range answer.Policy.Matching(x, k.Direction, k.Identity, 0, k.Proto, k.Port) {
+		for _, m := range answer.Policy.Matching(nil, x, k.Direction, k.Identity, 0, k.Proto, k.Port) {
 			if m.Entry.Precedence.Class() == types.ClassRedirect {
 				rules = append(rules, m.Ref.String())
 			}

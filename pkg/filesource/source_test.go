@@ -54,7 +54,7 @@ func (f *fakeRepository) Revision() uint64 { f.mu.Lock(); defer f.mu.Unlock(); r
 
 func newSource(t *testing.T) (*Source, *fakeRepository, *tables.Tables, string) {
 	t.Helper()
-	rows, err := tables.New(statedb.New())
+	rows, err := tables.New(statedb.New(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -286,7 +286,7 @@ type policytypesPolicy = policytypes.Policy
 
 func newTables(t *testing.T) *tables.Tables {
 	t.Helper()
-	rows, err := tables.New(statedb.New())
+	rows, err := tables.New(statedb.New(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

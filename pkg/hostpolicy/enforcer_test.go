@@ -94,7 +94,7 @@ func enforcing(t *testing.T) (*kernel, *Enforcer) {
 
 // agent makes an Enforcer as the agent does, and does not start it.
 func (k *kernel) agent(s Settings) *Enforcer {
-	rows, err := tables.New(statedb.New())
+	rows, err := tables.New(statedb.New(), nil)
 	require.NoError(k.t, err)
 	repo, err := repository.New(repository.Config{})
 	require.NoError(k.t, err)

@@ -16,7 +16,7 @@ import (
 
 // booted returns the leases of a node that has only its data directory. Its pool is 10.0.0.2 to 10.0.0.6.
 func booted(t *testing.T, dir string, pods ...*workload.Pod) *PodLeases {
-	rows, err := tables.New(statedb.New())
+	rows, err := tables.New(statedb.New(), nil)
 	require.NoError(t, err)
 	txn := rows.Write()
 	for _, p := range pods {

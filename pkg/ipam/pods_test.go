@@ -12,7 +12,7 @@ import (
 )
 
 func testLeases(t *testing.T, used map[string]uint16) *PodLeases {
-	rows, err := tables.New(statedb.New())
+	rows, err := tables.New(statedb.New(), nil)
 	require.NoError(t, err)
 	l, err := NewPodLeases(Config{Pools: map[string]PoolConfig{
 		DefaultPool: {V4: netip.MustParsePrefix("10.0.0.0/24"), V6: netip.MustParsePrefix("fd00::/64")},

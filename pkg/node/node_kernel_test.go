@@ -16,7 +16,7 @@ import (
 
 func TestAddressesOfTheNamespaceBecomeHost(t *testing.T) {
 	testutils.Kernel(t)
-	rows, err := tables.New(statedb.New())
+	rows, err := tables.New(statedb.New(), nil)
 	require.NoError(t, err)
 	veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "n0"}, PeerName: "n1"}
 	require.NoError(t, netlink.LinkAdd(veth))

@@ -95,7 +95,7 @@ func addrs(as ...string) (out []netip.Addr) {
 }
 
 func setUp(t *testing.T) (*Node, *fakeKernel, *book, *tables.Tables) {
-	rows, err := tables.New(statedb.New())
+	rows, err := tables.New(statedb.New(), nil)
 	require.NoError(t, err)
 	b, k := &book{m: map[string]string{}}, &fakeKernel{moved: make(chan struct{}, 1)}
 	n := newNode(Config{Logger: slog.New(slog.DiscardHandler), Name: "n1", Cluster: "c", Filter: labels.DefaultFilter(), Tables: rows, Book: b}, k)

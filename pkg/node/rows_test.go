@@ -22,7 +22,7 @@ import (
 // no address that somebody has before and after a change is nobody's in between.
 func TestChangedRowsSayWhatAllRowsSay(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		rows, err := tables.New(statedb.New())
+		rows, err := tables.New(statedb.New(), nil)
 		require.NoError(t, err)
 		b, k := &book{m: map[string]string{}}, &fakeKernel{now: addrs("192.0.2.1")}
 		start := func(b *book) *Node {
@@ -75,7 +75,7 @@ func TestChangedRowsSayWhatAllRowsSay(t *testing.T) {
 
 // cluster is a node that knows of pods elsewhere, and a change of one of them.
 func cluster(t testing.TB, pods int) (change func()) {
-	rows, err := tables.New(statedb.New())
+	rows, err := tables.New(statedb.New(), nil)
 	require.NoError(t, err)
 	n := newNode(Config{Logger: slog.New(slog.DiscardHandler), Name: "n1", Cluster: "c", Filter: labels.DefaultFilter(), Tables: rows, Book: nobody{}}, &fakeKernel{now: addrs("192.0.2.1")})
 	require.NoError(t, n.Start(context.Background()))

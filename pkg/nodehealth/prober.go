@@ -194,7 +194,7 @@ func (one Probe) hearing() hearing { return hearing{one.from, one.Path[0]} }
 func (p *Prober) ask(ctx context.Context, pinger *probe.Pinger, one Probe) Result {
 	var tcp bool
 	var knocking sync.WaitGroup
-	knocking.Go(func() { tcp = probe.TCP(ctx, one.Addr, timeout) })
+	knocking.Go(func() { tcp = probe.TCP(ctx, netip.Addr{}, one.Addr, timeout) })
 	small := pinger.Ping(ctx, one.Addr, one.Path[0], 0, timeout)
 	full := small && (one.Path == ToNode || pinger.Ping(ctx, one.Addr, one.Path[0], p.MTU(), timeout))
 	knocking.Wait()

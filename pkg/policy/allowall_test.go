@@ -101,7 +101,7 @@ func TestTheSwitchBesideUnusualPolicies(t *testing.T) {
 
 			id, where := cluster.locate(addr("203.0.113.1"))
 			decision := state.Decide(types.Ingress, id, where, wtypes.ProtoTCP, 80)
-			explained := sp.Matching(cluster.index, types.Ingress, id, where, wtypes.ProtoTCP, 80)[0]
+			explained := sp.Matching(nil, cluster.index, types.Ingress, id, where, wtypes.ProtoTCP, 80)[0]
 			require.Equal(t, c.want, decision.Verdict)
 			require.Equal(t, decision.Rule, explained.Entry.Rule)
 			require.Equal(t, c.want == types.Allow, allowall.IsRuleText(explained.Ref.String()))

@@ -146,7 +146,7 @@ func TestRequestsPassAsTheOracleSays(t *testing.T) {
 					require.Equal(t, want, px.outcome(d.Verdict, d.L7), "map state: %s %s %v", dir, peer, p)
 
 					var sets [2]types.L7SetID
-					matches := sp.Matching(c.index, dir, id, where, p.proto, p.port)
+					matches := sp.Matching(nil, c.index, dir, id, where, p.proto, p.port)
 					if rules := sp.Direction(dir).Proxied(matches); rules != nil {
 						sets[0] = px.number(sp.Direction(dir).L7Set(rules))
 					}

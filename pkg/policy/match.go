@@ -25,13 +25,9 @@ type Match struct {
 // folding: every rule once, then the local node and the default of the
 // direction. The first one decides; the others follow, strongest first. prefixID
 // is 0 if the peer's address has no prefix identity.
-func (sp *SelectorPolicy) Matching(x *Index, dir types.Direction, id, prefixID identity.NumericIdentity, proto wtypes.Proto, dport uint16) []Match {
-	return sp.MatchingIn(make([]Match, 0, 2), x, dir, id, prefixID, proto, dport) // usually one rule and the default
-}
-
-// MatchingIn does the same as Matching, but overwrites the memory of an earlier result.
-func (sp *SelectorPolicy) MatchingIn(earlier []Match, x *Index, dir types.Direction, id, prefixID identity.NumericIdentity, proto wtypes.Proto, dport uint16) []Match {
-	d, out := sp.Direction(dir), earlier[:0]
+// The result overwrites the memory of an earlier one, which may be nil.
+func (sp *SelectorPolicy) Matching(earlier []Match, x *Index, dir types.Direction, id, prefixID identity.NumericIdentity, proto wtypes.Proto, dport uint16) []Match {
+	d, out := sp.Direction(dir), slices.Grow(earlier[:0], 2) // usually one rule and the default
 	packet := portKey{proto, dport, 16}
 	out = d.appendPrecautions(out, id, packet) // of equal lines, that of the identity wins
 	for i := range d.Rules {
@@ -60,7 +56,7 @@ func (sp *SelectorPolicy) MatchingIn(earlier []Match, x *Index, dir types.Direct
 		out = d.withUnproxied(x, id, out)
 	}
 	if sp.ofEngine != nil && !id.IsUnknownPod() && !prefixID.IsForwarded() { // the engine may know those peers
-		out = sp.withEngineVerdict(out, sp.ofEngine.Matching(x, dir, id, prefixID, proto, dport)[0])
+		out = sp.withEngineVerdict(out, sp.ofEngine.Matching(nil, x, dir, id, prefixID, proto, dport)[0])
 	}
 	return out
 }

@@ -93,7 +93,7 @@ func translated(t *testing.T, text string) (*k8s.Object, k8s.Translation) {
 	t.Helper()
 	objects, err := k8s.Decode([]byte(text), "p.yaml")
 	require.NoError(t, err)
-	tr, err := k8s.TranslateTraced(objects[0], k8s.Options{ClusterName: "east"})
+	tr, err := k8s.Translate(objects[0], k8s.Options{ClusterName: "east"})
 	require.NoError(t, err)
 	return &objects[0], tr
 }

@@ -120,7 +120,7 @@ func TestFoldingEqualsBruteForceOverAllMatches(t *testing.T) {
 				for _, p := range probes {
 					for _, dir := range []types.Direction{types.Ingress, types.Egress} {
 						got := ms.Decide(dir, id, where, p.proto, p.port)
-						want := sp.Matching(c.index, dir, id, where, p.proto, p.port)[0]
+						want := sp.Matching(nil, c.index, dir, id, where, p.proto, p.port)[0]
 						if got.Rule != want.Entry.Rule || got.Verdict != want.Entry.Verdict {
 							t.Fatalf("%s %s %d/%d %v: folded %s, unfolded %s", subject.Name, dir, id, where, p, c.rules[got.Rule-1], want.Ref)
 						}

@@ -77,7 +77,7 @@ func TestUnknownPodsAndForwardedClientsPassOnlyWhereEveryCandidateWould(t *testi
 				got := state.Decide(dir, id, where, p.proto, p.port)
 				about := []any{"%s of %s on %v by %s; the oracle: %+v", dir, id, p, c.rules[got.Rule-1], want}
 				if got.L7[1] == 0 { // two sets can conflict in the proxy
-					require.Equal(t, got.Verdict, sp.Matching(c.index, dir, id, where, p.proto, p.port)[0].Entry.Verdict, about...)
+					require.Equal(t, got.Verdict, sp.Matching(nil, c.index, dir, id, where, p.proto, p.port)[0].Entry.Verdict, about...)
 				}
 				switch {
 				case want.Verdict == types.Deny:

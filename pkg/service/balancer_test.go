@@ -62,7 +62,7 @@ func TestT10NothingGoesBeforeAllIsKnownAndFailuresAreRetried(t *testing.T) {
 		web := workload.Frontend{Addr: netip.MustParseAddrPort("10.96.0.1:80"), Proto: types.ProtoTCP}
 		old := workload.Frontend{Addr: web.Addr, Proto: types.ProtoUDP}
 		n, warnings := &fakeNode{has: counts{web: 3, old: 3}, complete: true}, health.New()
-		rows, err := tables.New(statedb.New())
+		rows, err := tables.New(statedb.New(), nil)
 		require.NoError(t, err)
 		b := New(Config{Node: "n1", Tables: rows, Kernel: n, Warnings: warnings, Addresses: func() []netip.Addr { return nil },
 			Endpoints: func() (out []*endpoint.Row) { n.do(func() { out = n.rows }); return out },

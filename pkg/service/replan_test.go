@@ -26,7 +26,7 @@ type webScene struct {
 }
 
 func newWebScene(t *testing.T) webScene {
-	rows, err := tables.New(statedb.New())
+	rows, err := tables.New(statedb.New(), nil)
 	require.NoError(t, err)
 	selector := map[string]string{"app": "web"}
 	s := webScene{node: &fakeNode{has: counts{}}, frontend: workload.Frontend{Addr: netip.MustParseAddrPort("10.96.0.1:80"), Proto: types.ProtoTCP},

@@ -155,7 +155,7 @@ func pass(d time.Duration) { time.Sleep(d); synctest.Wait() }
 // run runs a test on a node whose clock moves only while everything waits.
 func run(t *testing.T, test func(*testing.T, *node), before ...func(*node)) {
 	synctest.Test(t, func(t *testing.T) {
-		rows, err := tables.New(statedb.New())
+		rows, err := tables.New(statedb.New(), nil)
 		require.NoError(t, err)
 		numbers, err := cache.New(cache.Config{})
 		require.NoError(t, err)

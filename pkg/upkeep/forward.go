@@ -12,11 +12,6 @@ import (
 	"github.com/weirnet/weir/pkg/health"
 )
 
-// Forward keeps rules that accept the packets of pods before each default of the node's packet
-// filter that drops them, and warns where it cannot. Without accept, the filter is left to its
-// administrator: the step only removes the rules of an earlier start.
-func Forward(pools []Pool, accept bool) Step { return ForwardWith(pools, accept, Transit{}) }
-
 // Transit is what a node forwards beside the packets of its own pods.
 type Transit struct {
 	EgressDevice string         // empty: the egress gateway is off
@@ -32,8 +27,11 @@ func (t Transit) otherPods() []netip.Prefix {
 	return t.OtherPods()
 }
 
-// ForwardWith is like Forward, and also covers the transit.
-func ForwardWith(pools []Pool, accept bool, transit Transit) Step {
+// Forward keeps rules that accept the packets of pods before each default of the node's packet
+// filter that drops them, and warns where it cannot. Without accept, the filter is left to its
+// administrator: the step only removes the rules of an earlier start.
+// The rules also cover the transit.
+func Forward(pools []Pool, accept bool, transit Transit) Step {
 	const code = "packet-filter"
 	look := func(ctx context.Context) (filter.State, error) {
 		s, err := filter.Look(ctx, prefixes(pools), link.HostPrefix)

@@ -18,7 +18,7 @@ func TestTheNextCheckFindsAChangeAfterARest(t *testing.T) {
 	pools := []Pool{{Prefix: netip.MustParsePrefix("10.7.0.0/16"), Gateway: netip.MustParseAddr("10.7.0.1")}}
 	warnings := health.New()
 	k := New(slog.New(slog.DiscardHandler), warnings,
-		Overlaps(pools, false, func([]netip.Addr) {}), DefaultRoutes(), Addresses(pools), Routes(route.MainTable, pools), Forward(pools, true), Bandwidth())
+		Overlaps(pools, false, func([]netip.Addr) {}), DefaultRoutes(), Addresses(pools), Routes(route.MainTable, func() []Pool { return pools }), Forward(pools, true, Transit{}), Bandwidth())
 	require.NoError(t, k.SetUp(t.Context()))
 	news := k.subscribe()
 	defer news.close()

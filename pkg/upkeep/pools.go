@@ -131,12 +131,8 @@ func Addresses(pools []Pool) Step {
 
 // Routes adds unreachable routes, so that packets to pool addresses without a pod do not
 // leave the node. It leaves out addresses that also belong to a network of the node.
-func Routes(table route.Table, pools []Pool) Step {
-	return ChangingRoutes(table, func() []Pool { return pools })
-}
-
-// ChangingRoutes is Routes for pools that come and go.
-func ChangingRoutes(table route.Table, current func() []Pool) Step {
+// The pools may come and go.
+func Routes(table route.Table, current func() []Pool) Step {
 	var written []Pool
 	return Step{Name: "Routes of the pools", Topic: TopicNetwork,
 		Due: func() bool { return !slices.Equal(written, current()) },

@@ -21,7 +21,7 @@ func TestAFirewallThatDropsForwardedClientsGetsAWarning(t *testing.T) {
 
 	pools := []Pool{{Prefix: netip.MustParsePrefix("10.0.1.0/24")}}
 	remote := []netip.Prefix{netip.MustParsePrefix("10.0.2.0/24")}
-	step := ForwardWith(pools, true, Transit{Clients: filter.TranslatedByWeir, OtherPods: func() []netip.Prefix { return remote }})
+	step := Forward(pools, true, Transit{Clients: filter.TranslatedByWeir, OtherPods: func() []netip.Prefix { return remote }})
 	requireWarning := func(text string, breaks health.Breaks) {
 		r, err := step.Ensure(t.Context())
 		require.NoError(t, err)
@@ -48,7 +48,7 @@ func TestAZoneThatTrustsAllPodsBreaksNone(t *testing.T) {
 	pools := []Pool{{Prefix: netip.MustParsePrefix("10.0.1.0/24")}}
 	for otherNode, breaks := range map[string]health.Breaks{"10.0.2.0/24": health.BreaksNothing, "10.1.2.0/24": health.BreaksPods} {
 		transit := Transit{OtherPods: func() []netip.Prefix { return []netip.Prefix{netip.MustParsePrefix(otherNode)} }}
-		r, err := ForwardWith(pools, true, transit).Ensure(t.Context())
+		r, err := Forward(pools, true, transit).Ensure(t.Context())
 		require.NoError(t, err)
 		require.Len(t, r.Warnings, 1)
 		require.Equal(t, breaks, r.Warnings[0].Breaks, r.Warnings[0].Text)
@@ -63,7 +63,7 @@ func TestWithoutIPTablesALegacyFirewallGetsCommandsForTheHost(t *testing.T) {
 	onHost := func(script string) {
 		require.NoError(t, exec.CommandContext(t.Context(), "/bin/sh", "-ec", "PATH='"+hostPath+"'; "+script).Run())
 	}
-	step := Forward([]Pool{{Prefix: netip.MustParsePrefix("10.0.1.0/24")}}, true)
+	step := Forward([]Pool{{Prefix: netip.MustParsePrefix("10.0.1.0/24")}}, true, Transit{})
 	warnings := func() []health.Warning {
 		r, err := step.Ensure(t.Context())
 		require.NoError(t, err)

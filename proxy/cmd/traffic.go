@@ -90,11 +90,11 @@ func (p *proxy) admit(conn net.Conn) {
 		flow := p.guard.Flow(t)
 		switch parser := p.parserOf(flow); {
 		case parser == types.ParserHTTP:
-			p.http.ServeDialled(c, server, flow, done)
+			p.http.Serve(c, server, flow, done)
 		case parser == types.ParserTLS:
 			p.tls.Serve(c, server, flow, done)
 		case parser == types.ParserDNS:
-			p.dns.ServeDialled(socket.Quick(c), server, flow)
+			p.dns.ServeTCP(socket.Quick(c), server, flow)
 			done()
 		default:
 			refuse()

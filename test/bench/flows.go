@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/maps/eventsmap"
 )
 
@@ -82,7 +83,7 @@ func (n *node) follow(ctx context.Context, readers int, read *atomic.Uint64) (st
 		running.Go(func() {
 			started := sync.OnceFunc(starting.Done)
 			defer started()
-			failures[i] = n.agent.Flows(ctx, gen.GetFlowsParams{Follow: true}, started, func(gen.Event) error { read.Add(1); return nil })
+			failures[i] = n.agent.Flows(ctx, gen.GetFlowsParams{Follow: true}, started, client.Decoding("read the flows", func(gen.Event) error { read.Add(1); return nil }))
 		})
 	}
 	starting.Wait()

@@ -92,11 +92,11 @@ func TestFilesOfATrieAreValidAndComplete(t *testing.T) {
 			t.Fatal(err)
 		}
 		app := strings.TrimSuffix(file, ".yaml")
-		ps, err := k8s.Translate(objects[0], k8s.Options{ClusterName: "default", References: &k8s.References{Groups: map[string]*workload.CIDRGroup{app: group}}})
+		translated, err := k8s.Translate(objects[0], k8s.Options{ClusterName: "default", References: &k8s.References{Groups: map[string]*workload.CIDRGroup{app: group}}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, p := range ps {
+		for _, p := range translated.Policies {
 			for _, rule := range p.Rules {
 				for _, peer := range rule.Peers {
 					if other, known := named[peer.CIDR.Prefix]; known {

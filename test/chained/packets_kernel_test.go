@@ -14,6 +14,7 @@ import (
 	dns "golang.org/x/net/dns/dnsmessage"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/test/box"
@@ -104,7 +105,7 @@ func (s scene) ingress() {
 	s.requireDropped("pod-address-forged", s.outside, nodePort, 80)
 	s.applyRules("delete table inet masq")
 
-	why, err := s.Agent.Why(s.t.Context(), "x/stranger", "x/server", "8080", "TCP")
+	why, err := s.Agent.Why(s.t.Context(), "x/stranger", "x/server", "8080", "TCP", client.Request{})
 	require.NoError(s.t, err)
 	require.EqualValues(s.t, "deny", why.Verdict)
 }

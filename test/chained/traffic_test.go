@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/pkg/client"
 )
 
 const (
@@ -95,7 +96,7 @@ func (n *node) requireDropped(reason string, from *pod, to []netip.Addr, port ui
 
 func (n *node) flowsSince(since time.Time) (out []gen.Event) {
 	collect := func(e gen.Event) error { out = append(out, e); return nil }
-	require.NoError(n.t, n.Agent.Flows(n.t.Context(), gen.GetFlowsParams{Since: &since, Number: 10000}, func() {}, collect))
+	require.NoError(n.t, n.Agent.Flows(n.t.Context(), gen.GetFlowsParams{Since: &since, Number: 10000}, func() {}, client.Decoding("read the flows", collect)))
 	return out
 }
 

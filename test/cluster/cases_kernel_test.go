@@ -105,7 +105,7 @@ func play(t *testing.T, c *box.Cluster, one casefile.Case, probes []casefile.Pro
 		from, to := source(cell.From), source(cell.To)
 		results[i] = lab.Result{From: from, Flow: lab.Flow{Proto: cell.Probe.Proto, Src: netip.AddrPortFrom(from.Addrs[0], 0), Dst: netip.AddrPortFrom(to.Addrs[0], cell.Probe.Port)}}
 	}
-	denials, err := probe.SendAcross(t.Context(), c.Agents(), results, lab.ProbeOptions{Timeout: time.Second})
+	denials, err := probe.Send(t.Context(), c.Agents(), results, lab.ProbeOptions{Timeout: time.Second})
 	require.NoError(t, err)
 	var wrong []string
 	for i, r := range results {

@@ -11,6 +11,7 @@ import (
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/cli/probe"
+	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
@@ -85,7 +86,7 @@ func TestNamedPortsOfOtherNodesSurviveARestart(t *testing.T) {
   spec: {nodeName: n2, containers: [{name: c, ports: [{name: log, protocol: UDP, containerPort: 514}]}]}}`, p.b.Addresses[0]))
 	p.InForce(1)
 	p.n1.Eventually("n1 knows the port", func() bool {
-		e, err := p.n1.Agent.Why(t.Context(), "t/a", "t/b", "514", "UDP")
+		e, err := p.n1.Agent.Why(t.Context(), "t/a", "t/b", "514", "UDP", client.Request{})
 		return err == nil && e.Egress.Verdict == gen.VerdictAllow
 	})
 	p.InForce(1)

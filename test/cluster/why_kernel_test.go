@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 )
@@ -24,7 +25,7 @@ func TestEachAgentPredictsTheVerdictOfTheOtherNode(t *testing.T) {
 	p.n1.Serve(n1.netns, tcp80)
 	p.n2.Serve(n2.netns, tcp80)
 	verdict := func(agent *box.Box, from, to netip.Addr) (string, string) {
-		e, err := agent.Agent.Why(t.Context(), from.String(), to.String(), "80", "TCP")
+		e, err := agent.Agent.Why(t.Context(), from.String(), to.String(), "80", "TCP", client.Request{})
 		require.NoError(t, err)
 		return string(e.Verdict), e.Text
 	}

@@ -566,7 +566,7 @@ func (r *run) disagree(w *world, c conn, format string, args ...any) {
 		}
 		p := at.own.pod
 		fmt.Fprintf(&b, "\n%s of %s, mode %s, labels %s; the peer is %d/%d. What matches, strongest first:", at.dir, p.Name, w.versions[p.inForce].mode, p.Labels, at.peer.id, at.peer.where)
-		for _, m := range p.selector.Matching(w.index, at.dir, at.peer.id, at.peer.where, c.proto, c.dport) {
+		for _, m := range p.selector.Matching(nil, w.index, at.dir, at.peer.id, at.peer.where, c.proto, c.dport) {
 			fmt.Fprintf(&b, "\n  %08x/%d %s %s, line %s", m.Entry.Precedence, m.Entry.Rank, m.Entry.Verdict, r.rules.text(m.Entry.Rule), m.Key)
 		}
 	}

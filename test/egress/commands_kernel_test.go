@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/internal/testmode"
+	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
@@ -46,7 +47,7 @@ func (s *site) checkCommands(t *testing.T, pod *lab.AttachedPod) {
 	awaitOutput(t, s.n1, leaves, "why", "t/elsewhere", bank+":443")
 	awaitOutput(t, s.n1, `t/a.* -> 203.0.113.10.* \(by n2 as 198.19.0.21\) egress allowed`, "observe", "--last", "1000")
 
-	answer, err := s.n1.Agent.Why(t.Context(), "t/a", other, "443", "TCP")
+	answer, err := s.n1.Agent.Why(t.Context(), "t/a", other, "443", "TCP", client.Request{})
 	require.NoError(t, err)
 	assert.Zero(t, answer.Gateway)
 

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/test/box"
 )
 
@@ -46,7 +47,7 @@ func (s *story) gatewayIsCalled(t *testing.T) {
 	awaitTCP(egressIP, s.remote.Addresses)
 	awaitOutput(t, s.n1, "by n2 as the pod itself", "why", "t/remote", bankSource[0].String()+":443")
 	awaitOutput(t, s.n1, "if the gateway itself has this address", "why", "t/remote", further.addrs[0].String()+":443")
-	answer, err := s.n2.Agent.Why(t.Context(), "t/on-gateway", further.addrs[0].String(), "443", "TCP")
+	answer, err := s.n2.Agent.Why(t.Context(), "t/on-gateway", further.addrs[0].String(), "443", "TCP", client.Request{})
 	require.NoError(t, err)
 	require.Zero(t, answer.Gateway)
 
@@ -57,7 +58,7 @@ func (s *story) gatewayIsCalled(t *testing.T) {
 	defer s.remove("cache")
 	awaitOutput(t, s.n3, "unless the pod's node has", "policy", "explain", "-f", s.Record.SourceDir, "t/remote", cache.String(), "53")
 	box.Await(t, func() error {
-		e, err := s.n1.Agent.Why(t.Context(), "t/remote", cache.String(), "53", "UDP")
+		e, err := s.n1.Agent.Why(t.Context(), "t/remote", cache.String(), "53", "UDP", client.Request{})
 		if e.Gateway.Policy != "" {
 			return fmt.Errorf("the answer names a gateway: %s", e.Text)
 		}

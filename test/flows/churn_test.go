@@ -16,6 +16,7 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/offline/replay"
 	"github.com/weirnet/weir/test/box"
 )
@@ -42,7 +43,7 @@ func (s *site) churn(t *testing.T) {
 	go func() {
 		p := gen.GetFlowsParams{Follow: true, Until: new(time.Now().Add(30 * time.Minute)),
 			Allow: new(fmt.Sprintf(`[{"protocol":["udp"],"source_ip":["%s"]}]`, s.web.Addresses[0]))}
-		done <- s.Agent.Flows(t.Context(), p, func() { close(started) }, func(e gen.Event) error {
+		done <- s.Agent.Flows(t.Context(), p, func() { close(started) }, client.Decoding("read the flows", func(e gen.Event) error {
 			if lost += e.Lost; e.Lost == 0 {
 				if got++; e.Source.Pod != fmt.Sprint("churn/p", e.Source.Port) || e.Destination.Pod != "t/far" {
 					return fmt.Errorf("wrong name in %+v", e)
@@ -55,7 +56,7 @@ func (s *site) churn(t *testing.T) {
 				return io.EOF
 			}
 			return nil
-		})
+		}))
 	}()
 	select {
 	case <-started:

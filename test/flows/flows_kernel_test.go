@@ -21,6 +21,7 @@ import (
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/internal/testmode"
+	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
@@ -122,7 +123,7 @@ func (s *site) overload(t *testing.T) {
 		var got, lost uint64
 		p := gen.GetFlowsParams{Since: &began, Until: new(time.Now().Add(2 * time.Minute)), Follow: true,
 			Mask: []string{"source.port"}, Allow: new(fmt.Sprintf(`[{"source_port":["%d"],"type":["drop","lost"]}]`, port))}
-		err := s.Agent.Flows(t.Context(), p, func() {}, func(e gen.Event) error {
+		err := s.Agent.Flows(t.Context(), p, func() {}, client.Decoding("read the flows", func(e gen.Event) error {
 			if e.Lost == 0 {
 				got++
 			} else if e.LostAt != "ends" {
@@ -132,7 +133,7 @@ func (s *site) overload(t *testing.T) {
 				return io.EOF
 			}
 			return nil
-		})
+		}))
 		t.Logf("agent killed: %t; sent %d, got %d, lost %d", killed, sent, got, lost)
 		require.ErrorIs(t, err, io.EOF)
 		strays -= int(got + lost)

@@ -97,7 +97,7 @@ func servePage(t *testing.T, ns lab.Netns, services func(*server.Server) transpo
 	socket := filepath.Join(t.TempDir(), "s")
 	l, err := net.Listen("unix", socket)
 	require.NoError(t, err)
-	agent := &server.Server{Flows: ring.NewOf(&flow.Origin{Node: "n1"}, 1), Agent: withoutPods{}, Socket: socket}
+	agent := &server.Server{Flows: ring.New(&flow.Origin{Node: "n1"}, 1), Agent: withoutPods{}, Socket: socket}
 	go func() {
 		_ = transport.Serve(t.Context(), l, "", transport.Handler(services(agent)), slog.New(slog.DiscardHandler)) // the page shows a failure
 	}()

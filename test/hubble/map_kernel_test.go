@@ -83,7 +83,7 @@ func serve(t *testing.T, ns lab.Netns, flows []flow.Flow) site {
 }
 
 func serveWith(t *testing.T, ns lab.Netns, flows []flow.Flow, services func(*server.Server) transport.Services, flags ...string) (s site) {
-	agent := &server.Server{Flows: ring.NewOf(&flow.Origin{Node: "n1"}, len(flows)), Agent: withoutPods{}, Socket: "@" + rand.Text()}
+	agent := &server.Server{Flows: ring.New(&flow.Origin{Node: "n1"}, len(flows)), Agent: withoutPods{}, Socket: "@" + rand.Text()}
 	for _, f := range flows {
 		agent.Flows.Put(f)
 		s.Pairs = append(s.Pairs, f.Source.Group()+" → "+f.Destination.Group())

@@ -85,10 +85,10 @@ func TestADeniedOutsideHostHasTheNameThatItsPodLookedUpWithoutADNSRule(t *testin
 		require.Equal(t, history.Denied, record.Rows()[at].Outcome)
 		require.Equal(t, []string{c.name}, record.Rows()[at].To.Names)
 
-		e, err := b.Agent.WhyRequest(t.Context(), "t/app", c.name, "443", "UDP", client.Request{})
+		e, err := b.Agent.Why(t.Context(), "t/app", c.name, "443", "UDP", client.Request{})
 		require.NoError(t, err)
 		require.EqualValues(t, gen.VerdictDeny, e.Verdict)
-		_, err = b.Agent.WhyRequest(t.Context(), "t/dns", c.name, "443", "UDP", client.Request{})
+		_, err = b.Agent.Why(t.Context(), "t/dns", c.name, "443", "UDP", client.Request{})
 		require.ErrorContains(t, err, "no outside host is named")
 	}
 }

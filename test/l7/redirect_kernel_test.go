@@ -198,7 +198,7 @@ func (w *world) probes(t *testing.T) {
 		for _, to := range []netip.AddrPort{at(w.near, 0, portBoth), at(w.far, 0, portIngress), at(w.near, 0, portHost)} {
 			r = append(r, lab.Result{From: lab.Source{Netns: w.client.Netns}, Flow: lab.Flow{Proto: types.ProtoTCP, Src: at(w.client, 0, 0), Dst: to}})
 		}
-		_, err := probe.SendAcross(t.Context(), w.Agents(), r, lab.ProbeOptions{})
+		_, err := probe.Send(t.Context(), w.Agents(), r, lab.ProbeOptions{})
 		if err == nil && (!r[0].Passed || !r[1].Proxied || r[2].Passed) {
 			return fmt.Errorf("results: %+v", r)
 		}

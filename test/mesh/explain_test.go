@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	rest "github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/fakekubelet"
 )
@@ -82,7 +83,7 @@ func (s *shop) whyAsksBothClusters(t *testing.T) {
 	s.says(t, s.west, "why --last denied", 1, "judged by the cluster east")
 
 	// One agent must not judge a peer's pod by its own cluster's policies.
-	e, err := s.east.nodes[0].Agent.Why(t.Context(), "shop/web", "shop/api@west", "8080", "")
+	e, err := s.east.nodes[0].Agent.Why(t.Context(), "shop/web", "shop/api@west", "8080", "", rest.Request{})
 	require.NoError(t, err)
 	assert.EqualValues(t, "unknown", e.Verdict, e.Text)
 }

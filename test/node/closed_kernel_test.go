@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 )
@@ -62,7 +63,7 @@ func TestPrefixesWithoutRoomAreClosed(t *testing.T) {
 		}
 	}
 	for _, q := range [][2]string{{"x/p1", far.Addrs[0].String()}, {far.Addrs[0].String(), "x/p1"}} {
-		if e, err := b.Agent.Why(context.Background(), q[0], q[1], "80", "TCP"); err != nil || e.Verdict != gen.VerdictDeny || !strings.Contains(e.Text, "no room in the ipcache map") {
+		if e, err := b.Agent.Why(context.Background(), q[0], q[1], "80", "TCP", client.Request{}); err != nil || e.Verdict != gen.VerdictDeny || !strings.Contains(e.Text, "no room in the ipcache map") {
 			t.Errorf("why %s to %s: %v, %v", q[0], q[1], e.Text, err)
 		}
 	}

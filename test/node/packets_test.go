@@ -21,6 +21,7 @@ import (
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/cli/probe"
 	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/maps/metricsmap"
 	"github.com/weirnet/weir/pkg/types"
@@ -390,7 +391,7 @@ func letters(t *testing.T, b *box.Box, from lab.Source, name string, to []netip.
 			}
 		}
 	}
-	denials, err := probe.Send(t.Context(), b.Agent, results, lab.ProbeOptions{})
+	denials, err := probe.Send(t.Context(), []*client.Client{b.Agent}, results, lab.ProbeOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/cli/probe"
+	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/types"
@@ -127,7 +128,7 @@ func verdicts(t *testing.T, b *box.Box, when string, cells ...cell) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	denials, err := probe.Send(t.Context(), b.Agent, results, lab.ProbeOptions{})
+	denials, err := probe.Send(t.Context(), []*client.Client{b.Agent}, results, lab.ProbeOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

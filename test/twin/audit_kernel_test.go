@@ -50,7 +50,7 @@ func (c *cluster) requireAuditedFlows() {
 	}
 	counts := map[gen.EventType]int{}
 	c.withAgents(func(agent *rest.Client) {
-		require.NoError(c.t, agent.Flows(c.t.Context(), gen.GetFlowsParams{Number: 16000}, func() {}, func(e gen.Event) error { counts[e.Type]++; return nil }))
+		require.NoError(c.t, agent.Flows(c.t.Context(), gen.GetFlowsParams{Number: 16000}, func() {}, rest.Decoding("read the flows", func(e gen.Event) error { counts[e.Type]++; return nil })))
 	})
 	require.NotZero(c.t, counts[gen.EventAudit])
 	require.Zero(c.t, counts[gen.EventDrop])

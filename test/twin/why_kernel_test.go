@@ -254,7 +254,7 @@ func (l *whyLab) compareVerdicts(s *site) map[*scenario]*gen.Event {
 			want, drops[c] = gen.VerdictDeny, drop
 			text, err := json.Marshal(drop)
 			require.NoError(l.t, err)
-			e, err := s.clients[nodeOf(drop)].WhyRequest(l.t.Context(), drop.Source.IP, drop.Destination.IP, "1", "", rest.Request{Flow: string(text)})
+			e, err := s.clients[nodeOf(drop)].Why(l.t.Context(), drop.Source.IP, drop.Destination.IP, "1", "", rest.Request{Flow: string(text)})
 			require.NoError(l.t, err)
 			assert.Equal(l.t, want, e.Verdict, "%s\n%s\n%s", s.describe(c), text, e.Text)
 		}
@@ -319,7 +319,7 @@ func (l *whyLab) applyChanges(s *site, c *scenario, policies []testPolicy) {
 func (l *whyLab) setLabel(pod, key, value string) {
 	l.request(http.MethodPatch, apiPods+"/"+pod, "metadata: {labels: {%s: %s}}", key, cmp.Or(value, "null"))
 	l.awaitAgents(func(agent *rest.Client) bool {
-		e, err := agent.Why(l.t.Context(), "default/"+pod, outside.addrs[0].String(), "1", "")
+		e, err := agent.Why(l.t.Context(), "default/"+pod, outside.addrs[0].String(), "1", "", rest.Request{})
 		has, _ := labels.ParseArray(e.From.Labels...)
 		now, _ := has.Get(labels.SourceK8s, key)
 		return err == nil && now == value
@@ -400,7 +400,7 @@ func (s *site) remedyOf(e *gen.Event) remedy.Remedy {
 // why returns the answer for the way that the packets take: the router leads load balancers to n1.
 func (s *site) why(node int, c *scenario) gen.Explanation {
 	to := c.address(0)
-	e, err := s.clients[node].WhyEach(s.t.Context(), s.sources[c], to.Addr().String(), fmt.Sprint(to.Port()), "", rest.Request{})
+	e, err := s.clients[node].Why(s.t.Context(), s.sources[c], to.Addr().String(), fmt.Sprint(to.Port()), "", rest.Request{Each: true})
 	require.NoError(s.t, err, s.describe(c))
 	for _, part := range e.Parts {
 		if len(e.Parts) == 1 || strings.HasSuffix(part.Via, " on n1") {
@@ -424,12 +424,12 @@ func (s *site) connect(ctx context.Context, c *scenario, limit time.Duration) er
 // openings returns those of the newest flows of all nodes that are about a SYN after a time.
 func (s *site) openings(since time.Time, newest int) (all []gen.Event) {
 	for _, agent := range s.clients {
-		require.NoError(s.t, agent.Flows(s.t.Context(), gen.GetFlowsParams{Number: newest}, func() {}, func(e gen.Event) error {
+		require.NoError(s.t, agent.Flows(s.t.Context(), gen.GetFlowsParams{Number: newest}, func() {}, rest.Decoding("read the flows", func(e gen.Event) error {
 			if e.TCPFlags == "SYN" && e.Time.After(since) {
 				all = append(all, e)
 			}
 			return nil
-		}))
+		})))
 	}
 	return all
 }

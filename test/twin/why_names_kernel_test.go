@@ -103,7 +103,7 @@ func TestWhyFollowsWorkloadsNamesRequestsAndPodsThatAreGone(t *testing.T) {
 	drop = s.try(service)
 	l.request(http.MethodDelete, apiPods+"/b2?gracePeriodSeconds=0", "")
 	l.awaitAgents(func(agent *rest.Client) bool {
-		e, err := agent.Why(t.Context(), "default/b2", "default/b1", "1", "")
+		e, err := agent.Why(t.Context(), "default/b2", "default/b1", "1", "", rest.Request{})
 		return err != nil || e.From.Endpoint != 0
 	})
 	why("--last DENIED", 1, "egress of default/a1: deny.*ingress of default/b2: allow")

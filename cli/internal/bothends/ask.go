@@ -42,7 +42,8 @@ func (c Cluster) Explain(ctx context.Context, q Question) (gen.Explanation, erro
 	if err != nil {
 		return gen.Explanation{}, err
 	}
-	whole, err := agent.WhyEach(ctx, q.From, q.To, q.Port, q.Proto, q.Request)
+	q.Request.Each = true
+	whole, err := agent.Why(ctx, q.From, q.To, q.Port, q.Proto, q.Request)
 	if err != nil {
 		return whole, err
 	}
@@ -81,8 +82,8 @@ func (c Cluster) leader(ctx context.Context, q Question) (*client.Client, error)
 			continue
 		}
 
-		e, err := first.Why(ctx, end, "192.0.2.1", "1", "") // only to learn the end's node
-		if len(e.Parts) > 0 {                               // of a workload
+		e, err := first.Why(ctx, end, "192.0.2.1", "1", "", client.Request{}) // only to learn the end's node
+		if len(e.Parts) > 0 {                                                 // of a workload
 			e = e.Parts[0]
 		}
 
@@ -167,7 +168,8 @@ func askOwner(ctx context.Context, owner *client.Client, e *connection, d direct
 	if e.Port == 0 && !strings.HasPrefix(e.Proto, "ICMP") { // a protocol without ports
 		port = ""
 	}
-	theirs, err := owner.WhyEach(ctx, cmp.Or(e.From.Address, e.From.Name), cmp.Or(e.To.Address, e.To.Name), port, e.Proto, r)
+	r.Each = true
+	theirs, err := owner.Why(ctx, cmp.Or(e.From.Address, e.From.Name), cmp.Or(e.To.Address, e.To.Name), port, e.Proto, r)
 	if err != nil {
 		return err
 	}
@@ -186,7 +188,8 @@ func askThroughFrontend(ctx context.Context, owner *client.Client, e *connection
 		return err
 	}
 
-	theirs, err := owner.WhyEach(ctx, e.From.Address, frontend.Addr().String(), fmt.Sprint(frontend.Port()), e.Proto, r)
+	r.Each = true
+	theirs, err := owner.Why(ctx, e.From.Address, frontend.Addr().String(), fmt.Sprint(frontend.Port()), e.Proto, r)
 	for _, part := range theirs.Parts {
 		if part.Via != e.Via || part.To.Address != e.To.Address {
 			continue

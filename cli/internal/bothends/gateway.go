@@ -8,6 +8,7 @@ import (
 	"github.com/weirnet/weir/api/v1/gen"
 	gateway "github.com/weirnet/weir/internal/egress"
 	"github.com/weirnet/weir/internal/why/whytext"
+	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/identity"
 )
 
@@ -81,6 +82,6 @@ func (c Cluster) hasAddress(ctx context.Context, node, address string) (bool, er
 	if err != nil {
 		return false, err
 	}
-	e, err := agent.Why(ctx, address, address, "1", "") // only to learn its identity there
+	e, err := agent.Why(ctx, address, address, "1", "", client.Request{}) // only to learn its identity there
 	return identity.NumericIdentity(e.From.Identity) == identity.ReservedHost, err
 }

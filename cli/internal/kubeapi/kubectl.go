@@ -37,9 +37,9 @@ func Eviction(namespace, pod, uid string) (path, body string) {
 	return "/api/v1/namespaces/" + namespace + "/pods/" + pod + "/eviction", fmt.Sprintf(form, pod, uid)
 }
 
-// Get returns the objects that "kubectl get" lists for the arguments.
-func (k Kubectl) Get(ctx context.Context, args ...string) ([]json.RawMessage, error) {
-	text, err := k(ctx, "", slices.Concat([]string{"get"}, args, []string{"--output=json"})...)
+// Select implements API.
+func (k Kubectl) Select(ctx context.Context, q Query) ([]json.RawMessage, error) {
+	text, err := k(ctx, "", slices.Concat([]string{"get"}, q.Args(), []string{"--output=json"})...)
 	if err != nil {
 		return nil, err
 	}
@@ -47,11 +47,6 @@ func (k Kubectl) Get(ctx context.Context, args ...string) ([]json.RawMessage, er
 	var list struct{ Items []json.RawMessage }
 	err = json.Unmarshal(text, &list)
 	return list.Items, err
-}
-
-// Select implements API.
-func (k Kubectl) Select(ctx context.Context, q Query) ([]json.RawMessage, error) {
-	return k.Get(ctx, q.Args()...)
 }
 
 // LastWarning implements API.

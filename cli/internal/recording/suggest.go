@@ -72,7 +72,7 @@ func (in Recording) Suggest(o suggest.Options) (r suggest.Result, err error) {
 		r.Notes = append(in.Record.Summary(o.Namespace).Lines(), r.Notes...)
 	} else {
 		events := slices.DeleteFunc(in.Events, func(e gen.Event) bool { return isIrrelevant(&e, o.Namespace) || in.isBlocked(&e) })
-		r, err = suggest.FromEvents(events, in.Cluster, o)
+		r, err = suggest.From(events, in.Cluster, o)
 	}
 	if err != nil {
 		return r, err
@@ -133,8 +133,8 @@ func (in *Recording) afterApplying(r suggest.Result, o suggest.Options) simulate
 	}
 	for _, object := range slices.Concat(r.Objects, o.Layout.Existing, in.Cluster.Policies()) {
 		if !isReplaced[object.ID()] {
-			policies, _ := k8s.Translate(object, k8s.Options{ClusterName: after.Cluster}) // a note of the suggestion names it
-			after.Policies = append(after.Policies, policies...)
+			translated, _ := k8s.Translate(object, k8s.Options{ClusterName: after.Cluster}) // a note of the suggestion names it
+			after.Policies = append(after.Policies, translated.Policies...)
 		}
 		isReplaced[object.ID()] = true
 	}

@@ -24,7 +24,7 @@ type following struct {
 }
 
 func startFollowing(t *testing.T) following {
-	rows, err := tables.New(statedb.New())
+	rows, err := tables.New(statedb.New(), nil)
 	require.NoError(t, err)
 
 	w := following{New(lookup), rows}

@@ -48,7 +48,7 @@ func newScene(t *testing.T, nodes int, moreBackends ...string) *scene {
 	for _, a := range s.backends {
 		slice.Endpoints = append(slice.Endpoints, workload.ServiceEndpoint{Addr: a})
 	}
-	rows, err := tables.New(statedb.New())
+	rows, err := tables.New(statedb.New(), nil)
 	require.NoError(t, err)
 	rows.SetPeers([]*workload.Peer{peer})
 	w := rows.Write()

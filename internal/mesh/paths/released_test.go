@@ -46,7 +46,7 @@ func tablesWithPeerOf(t *testing.T, backend netip.Addr) *tables.Tables {
 	node := &workload.Node{Name: "n2@west", Addresses: []netip.Addr{netip.MustParseAddr("198.19.0.2")}, PodCIDRs: pods}
 	slice := &workload.EndpointSlice{Peer: "west", Endpoints: []workload.ServiceEndpoint{{Addr: backend}}}
 
-	rows, err := tables.New(statedb.New())
+	rows, err := tables.New(statedb.New(), nil)
 	require.NoError(t, err)
 	rows.SetPeers([]*workload.Peer{{Name: "west", PodCIDRs: pods, Nodes: []*workload.Node{node}}})
 

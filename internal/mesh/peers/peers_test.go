@@ -145,7 +145,7 @@ func (a *agent) WatchPeers(_ context.Context, hadPeers bool, _ func([]meshapi.We
 }
 
 func startAgent(t *testing.T, dir string) *agent {
-	rows, err := tables.New(statedb.New())
+	rows, err := tables.New(statedb.New(), nil)
 	require.NoError(t, err)
 	a := &agent{t: t, hadPeers: make(chan bool, 1)}
 	a.Watcher = New(Config{

@@ -17,7 +17,6 @@ import (
 	"github.com/weirnet/weir/internal/mesh/meshapi"
 	"github.com/weirnet/weir/internal/mesh/servicemark"
 	"github.com/weirnet/weir/internal/mesh/serviceplan"
-	"github.com/weirnet/weir/pkg/datapath/probe"
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/wait"
 )
@@ -55,7 +54,7 @@ func New(ctx context.Context, group *sync.WaitGroup, client *k8s.Client, log *sl
 		services:   watch[corev1.Service](ctx, group, client, "/api/v1", "services"),
 		slices:     watch[discoveryv1.EndpointSlice](ctx, group, client, "/apis/discovery.k8s.io/v1", "endpointslices"),
 		clusterSet: newClusterSet(ctx, group, client, log),
-		probes:     newProber(ctx, group, probe.TCP, log),
+		probes:     newProber(ctx, group, knockByTCP, log),
 		refused:    map[string]map[string][]meshapi.Refusal{},
 
 		inquiries:      inquiries,

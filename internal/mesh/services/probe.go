@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/weirnet/weir/internal/mesh/meshapi"
+	"github.com/weirnet/weir/pkg/datapath/probe"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -28,6 +29,11 @@ const (
 
 // knock reports whether a host answers within a time.
 type knock func(ctx context.Context, host netip.Addr, limit time.Duration) bool
+
+// knockByTCP lets the kernel choose the source address.
+func knockByTCP(ctx context.Context, host netip.Addr, limit time.Duration) bool {
+	return probe.TCP(ctx, netip.Addr{}, host, limit)
+}
 
 // prober asks the gateway addresses of the peers' nodes, whose packets take the path of the pods. It uses TCP,
 // because the operator may not open raw sockets.

@@ -94,11 +94,11 @@ func (f *Folder) holders(inForce simulate.Sketch) (all []*holder) {
 			continue
 		}
 
-		policies, err := k8s.Translate(p.deployed[0], k8s.Options{ClusterName: inForce.Cluster})
+		translated, err := k8s.Translate(p.deployed[0], k8s.Options{ClusterName: inForce.Cluster})
 		isNamespaced := p.written.Kind == k8s.KindNetworkPolicy || p.written.Kind == api.KindNamespaced
 		isDismissal := strings.HasPrefix(p.written.Name, denials.DismissalPrefix)
-		if !isDismissal && (isNamespaced || nsgroup.OfAll(policies) != nil) && err == nil && len(policies) == 1 && p.spec() != nil {
-			all = append(all, &holder{p, policies[0]})
+		if !isDismissal && (isNamespaced || nsgroup.OfAll(translated.Policies) != nil) && err == nil && len(translated.Policies) == 1 && p.spec() != nil {
+			all = append(all, &holder{p, translated.Policies[0]})
 		}
 	}
 	return all

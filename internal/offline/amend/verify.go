@@ -81,7 +81,9 @@ func (f *Folder) intentOf(changed []*file) (intent, error) {
 			}
 			var policies []*types.Policy
 			if err == nil {
-				policies, err = k8s.Translate(o, k8s.Options{References: f.deployed.References})
+				var translated k8s.Translation
+				translated, err = k8s.Translate(o, k8s.Options{References: f.deployed.References})
+				policies = translated.Policies
 			}
 			if err != nil {
 				return intent{}, f.refuse("a policy in %s would be invalid: %v", file.path, err)
@@ -105,8 +107,8 @@ func (f *Folder) translate(o k8s.Object) []*types.Policy { return f.deployed.tra
 
 // translate returns nothing for an invalid policy. It names no cluster, because the files do not depend on that name.
 func (d Deployment) translate(o k8s.Object) []*types.Policy {
-	policies, _ := k8s.Translate(o, k8s.Options{References: d.References})
-	return policies
+	translated, _ := k8s.Translate(o, k8s.Options{References: d.References})
+	return translated.Policies
 }
 
 func (d Deployment) clauses() (all []clauses.Clause) {

@@ -148,7 +148,7 @@ func (p *planner) placed(additions []Addition, isAdmitted bool) (all []Addition)
 
 // additionFor returns an addition that still lacks its name, selector and rule.
 func (p *planner) additionFor(c *traffic.Connection, direction types.Direction, object k8s.Object) (a Addition, err error) {
-	policies, err := k8s.Translate(object, k8s.Options{ClusterName: p.Policies.Cluster})
+	translated, err := k8s.Translate(object, k8s.Options{ClusterName: p.Policies.Cluster})
 	if err != nil {
 		return a, err
 	}
@@ -166,12 +166,12 @@ func (p *planner) additionFor(c *traffic.Connection, direction types.Direction, 
 		Namespace:  owner.Namespace,
 		Direction:  direction,
 		Comment:    spell.Printable(peer) + ", " + p.originOf(c),
-		subject:    policies[0].Subject,
+		subject:    translated.Policies[0].Subject,
 		pod:        knownPod{workload: owner},
 		neighbours: p.pods,
 		ignored:    p.adder.IgnoredLabels(end),
 	}
-	a.group, _ = nsgroup.Of(policies[0])
+	a.group, _ = nsgroup.Of(translated.Policies[0])
 	a.pod.labels, err = labels.ParseArray(end.Labels...)
 	return a, err
 }

@@ -77,7 +77,9 @@ func (c *checker) checkPolicy(o object) {
 	parsed, err := d.Policy()
 	var policies []*types.Policy
 	if err == nil {
-		policies, err = k8s.Translate(parsed, k8s.Options{})
+		var translated k8s.Translation
+		translated, err = k8s.Translate(parsed, k8s.Options{})
+		policies = translated.Policies
 	}
 	if err != nil {
 		c.addParsed(o, err)

@@ -63,7 +63,7 @@ func (s server) levelFor(p *policy.SelectorPolicy, settings wire.DNSConfig) (bes
 	ofCluster := byAddress || (!s.foreign && (configured || (peerkind.IsPod(s.id) && s.namespace() == clusterNamespace)))
 	index := s.withNamedPorts(p)
 	for _, proto := range []wtypes.Proto{wtypes.ProtoUDP, wtypes.ProtoTCP} {
-		matches := p.Matching(index, types.Egress, s.id, s.prefixID, proto, s.addr.Port())
+		matches := p.Matching(nil, index, types.Egress, s.id, s.prefixID, proto, s.addr.Port())
 		if matches[0].Entry.Verdict != types.Allow {
 			continue
 		}

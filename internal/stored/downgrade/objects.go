@@ -122,7 +122,7 @@ func (p *Plan) checkPolicy(name string, d k8s.Document, keys []string) error {
 	if err != nil {
 		return err
 	}
-	translation, err := k8s.TranslateTraced(object, k8s.Options{})
+	translation, err := k8s.Translate(object, k8s.Options{})
 	if err != nil {
 		return err
 	}

@@ -23,12 +23,8 @@ const (
 )
 
 // TCP reports whether a host answers a SYN within a time, if only by a reset.
-func TCP(ctx context.Context, host netip.Addr, limit time.Duration) bool {
-	return TCPFrom(ctx, netip.Addr{}, host, limit)
-}
-
-// TCPFrom is TCP from an address of this host. With the zero value, the kernel chooses one.
-func TCPFrom(ctx context.Context, source, host netip.Addr, limit time.Duration) bool {
+// source is an address of this host; with the zero value, the kernel chooses one.
+func TCP(ctx context.Context, source, host netip.Addr, limit time.Duration) bool {
 	dialer := net.Dialer{Timeout: limit}
 	if source.IsValid() {
 		dialer.LocalAddr = &net.TCPAddr{IP: source.AsSlice()}

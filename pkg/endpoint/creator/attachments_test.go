@@ -33,7 +33,7 @@ func TestADeletionLeavesTheLeaseOfALaterCreation(t *testing.T) {
 	request := good()
 	e, _, err := reg.Create(t.Context(), request.spec())
 	require.NoError(t, err)
-	rows, err := tables.New(statedb.New())
+	rows, err := tables.New(statedb.New(), nil)
 	require.NoError(t, err)
 	for what, c := range map[string]struct {
 		before, during, after bool // when a creation is begun, and whether its endpoint is there

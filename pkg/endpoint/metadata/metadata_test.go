@@ -40,7 +40,7 @@ type scene struct {
 }
 
 func newScene(t *testing.T) *scene {
-	rows, err := tables.New(statedb.New())
+	rows, err := tables.New(statedb.New(), nil)
 	require.NoError(t, err)
 	log := slog.New(slog.DiscardHandler)
 	return &scene{t: t, tables: rows, r: New(log, rows, labels.DefaultFilter(), "east"), cfg: endpoint.Config{

@@ -53,7 +53,7 @@ func newNode(t *testing.T, k *kernel, dir string) *node {
 		Addresses: k, Connector: k, Conntrack: k,
 		Egress: n,
 	})
-	rows, err := tables.New(statedb.New())
+	rows, err := tables.New(statedb.New(), nil)
 	require.NoError(t, err)
 	n.tables = rows
 	meta := metadata.New(log, rows, labels.DefaultFilter(), "default")

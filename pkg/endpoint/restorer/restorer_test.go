@@ -29,7 +29,7 @@ import (
 )
 
 func podLeases(t *testing.T) *ipam.PodLeases {
-	rows, err := tables.New(statedb.New())
+	rows, err := tables.New(statedb.New(), nil)
 	require.NoError(t, err)
 	leases, err := ipam.NewPodLeases(ipam.Config{Pools: map[string]ipam.PoolConfig{ipam.DefaultPool: {V4: netip.MustParsePrefix("10.0.0.0/24")}}}, rows)
 	require.NoError(t, err)

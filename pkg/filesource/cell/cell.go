@@ -74,7 +74,7 @@ func (c Config) Module() startup.Module {
 func (c Config) newTables(lc cell.Lifecycle) (*tables.Tables, error) {
 	db := statedb.New()
 	lc.Append(cell.Hook{OnStart: func(cell.HookContext) error { return db.Start() }, OnStop: func(cell.HookContext) error { return db.Stop() }})
-	return tables.NewWithPools(db, c.Leased)
+	return tables.New(db, c.Leased)
 }
 
 func (c Config) newSource(rows *tables.Tables, repo *repository.Repository, mirror *k8s.Mirror, warnings *health.Registry, log *slog.Logger) *filesource.Source {

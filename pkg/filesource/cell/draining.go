@@ -65,6 +65,6 @@ func (m draining) oldestConnections(addresses []netip.Addr) (map[netip.Addr]time
 // isOpenConnection reports whether a flow is an allowed TCP connection that an end has still to close.
 func isOpenConnection(f ctmap.Flow, uptime time.Duration) bool {
 	isAllowed := f.EgressRevision != 0 || f.IngressRevision != 0
-	how, _ := f.Ending(uint32(uptime / time.Second))
+	how, _ := f.Ending(uint32(uptime/time.Second), ctmap.DefaultUDPIdle)
 	return f.Protocol == unix.IPPROTO_TCP && f.SeenReply && isAllowed && how == "purged" // it is not closed, reset or expired
 }

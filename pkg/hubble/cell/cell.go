@@ -72,7 +72,7 @@ func (c Config) Module() startup.Module {
 }
 
 func (c Config) newRing(rows *tables.Tables) *ring.Ring {
-	return ring.NewOf(&flow.Origin{Cluster: c.Cluster, Node: c.Node, Run: rand.Uint64(), Labels: c.nodeLabels(rows)}, c.Flows)
+	return ring.New(&flow.Origin{Cluster: c.Cluster, Node: c.Node, Run: rand.Uint64(), Labels: c.nodeLabels(rows)}, c.Flows)
 }
 
 func (c Config) newExporter(flows *ring.Ring, warnings *health.Registry) *export.Exporter {

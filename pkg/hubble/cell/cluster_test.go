@@ -11,7 +11,7 @@ import (
 )
 
 func TestNodeLabelsFollowTheNode(t *testing.T) {
-	rows, err := tables.New(statedb.New())
+	rows, err := tables.New(statedb.New(), nil)
 	require.NoError(t, err)
 	present := Config{Node: "n1"}.nodeLabels(rows)
 	require.Empty(t, present())

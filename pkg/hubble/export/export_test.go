@@ -31,7 +31,7 @@ type rig struct {
 
 func start(t *testing.T, exports string) *rig {
 	dir := t.TempDir()
-	r := &rig{Exporter: &Exporter{Settings: dir + "/settings", Flows: ring.New(4096), Warnings: health.New()}, t: t, dir: dir}
+	r := &rig{Exporter: &Exporter{Settings: dir + "/settings", Flows: ring.New(&flow.Origin{}, 4096), Warnings: health.New()}, t: t, dir: dir}
 	r.set(exports)
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup

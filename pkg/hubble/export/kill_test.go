@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/pkg/flow"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/hubble/ring"
 )
@@ -19,7 +20,7 @@ import (
 // exportUntilKilled keeps an exporter busy, and prints the number of lines again and again. If
 // the test dies, the broken pipe ends the process.
 func exportUntilKilled(t *testing.T, settings string) {
-	r := &rig{Exporter: &Exporter{Settings: settings, Flows: ring.New(4096), Warnings: health.New()}}
+	r := &rig{Exporter: &Exporter{Settings: settings, Flows: ring.New(&flow.Origin{}, 4096), Warnings: health.New()}}
 	go r.Run(t.Context())
 	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); time.Sleep(time.Millisecond) {
 		written, _ := r.put(200).Counts()

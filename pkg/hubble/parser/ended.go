@@ -24,7 +24,7 @@ func (p *Parser) ReportsEnd(c ctmap.Flow) bool {
 // Ended returns the flow for a deleted conntrack entry. clock is bpf.FlowTime at now.
 func (p *Parser) Ended(c ctmap.Flow, now time.Time, clock time.Duration) flow.Flow {
 	wall := func(seconds uint32) time.Time { return now.Add(time.Duration(seconds)*time.Second - clock) }
-	how, last := c.EndingWith(uint32(clock.Seconds()), cmp.Or(p.UDPIdle, ctmap.DefaultUDPIdle))
+	how, last := c.Ending(uint32(clock.Seconds()), cmp.Or(p.UDPIdle, ctmap.DefaultUDPIdle))
 	closed := &flow.Closed{
 		How: how, Ended: wall(last), Packets: c.Packets, Bytes: c.Bytes,
 		Egress: p.rules.get(policytypes.RuleID(c.EgressRule)).Rule, Ingress: p.rules.get(policytypes.RuleID(c.IngressRule)).Rule,

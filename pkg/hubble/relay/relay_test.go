@@ -57,7 +57,7 @@ type cluster struct {
 func start(t *testing.T, timeout time.Duration) cluster {
 	c := cluster{nil, New(timeout), map[string]*server.Server{}, map[string]transport.Target{}, map[string]func(){}}
 	for i, name := range []string{"a", "b", "c"} {
-		c.agents[name] = &server.Server{Flows: ring.NewOf(&flow.Origin{Node: name, Run: uint64(i)}, 4096)}
+		c.agents[name] = &server.Server{Flows: ring.New(&flow.Origin{Node: name, Run: uint64(i)}, 4096)}
 		c.targets[name], c.stop[name] = serve(t, c.agents[name], "")
 	}
 	c.relay.Set(c.targets)
@@ -162,7 +162,7 @@ func TestANodeThatIsBackSendsEachMissedFlowOnceWhateverItsTime(t *testing.T) {
 
 	stop()
 	expect("b:NODE_UNAVAILABLE")
-	c.agents["b"] = &server.Server{Flows: ring.NewOf(&flow.Origin{Node: "b", Run: 99}, 4096)} // restarted
+	c.agents["b"] = &server.Server{Flows: ring.New(&flow.Origin{Node: "b", Run: 99}, 4096)} // restarted
 	c.put("b", 1)
 	serve(t, c.agents["b"], c.targets["b"].Address)
 	expect("b:NODE_CONNECTED", "1")

@@ -37,7 +37,7 @@ func TestQueries(t *testing.T) {
 			"follow first": {q: Query{Follow: true, First: 3}, since: 5, want: []uint64{5, 6, 7}},
 			"follow from":  {q: Query{Follow: true, From: 5}, until: 7, want: []uint64{5, 6, 7}},
 		} {
-			r := New(16)
+			r := New(&flow.Origin{}, 16)
 			if c.since > 0 {
 				c.q.Since = time.Now().Add(c.since * time.Second)
 			}
@@ -59,7 +59,7 @@ func TestQueries(t *testing.T) {
 }
 
 func TestAReaderOfAFullHistoryLosesOnlyOverwrittenFlows(t *testing.T) {
-	r := New(8)
+	r := New(&flow.Origin{}, 8)
 	for range 8 {
 		putAt(r, time.Now())
 	}
@@ -72,7 +72,7 @@ func TestAReaderOfAFullHistoryLosesOnlyOverwrittenFlows(t *testing.T) {
 // overload sends events at a rate for some seconds to a quick reader, which must lose none, and
 // to one that calls pause after each flow. It returns the number of the latter's notices.
 func overload(t *testing.T, rate, seconds int, pause func()) (notices int) {
-	r, until := New(4096), time.Now().Add(time.Duration(seconds)*time.Second)
+	r, until := New(&flow.Origin{}, 4096), time.Now().Add(time.Duration(seconds)*time.Second)
 	quick, slow := r.Open(Query{Follow: true, Until: until}), r.Open(Query{Follow: true, Until: until})
 	var wg sync.WaitGroup
 	var got, told uint64
@@ -112,7 +112,7 @@ func TestTrap6OverloadGivesOneNoticeASecond(t *testing.T) {
 }
 
 func TestASlowFilterDoesNotBlockPut(t *testing.T) {
-	r := New(16)
+	r := New(&flow.Origin{}, 16)
 	putAt(r, time.Now())
 	require.Equal(t, []uint64{1}, seqs(t, r.Open(Query{Last: 1, Wanted: func(*flow.Flow) bool { putAt(r, time.Now()); return true }})))
 }
@@ -126,7 +126,7 @@ func stepped(t time.Time, step time.Duration) time.Time {
 }
 
 func TestTrap3SinceSurvivesAStepOfTheWallClock(t *testing.T) {
-	r, now := New(16), time.Now()
+	r, now := New(&flow.Origin{}, 16), time.Now()
 	require.True(t, stepped(now, time.Hour).Equal(now))
 	for _, age := range []time.Duration{30 * time.Minute, time.Minute} {
 		putAt(r, stepped(now.Add(-age), time.Hour))

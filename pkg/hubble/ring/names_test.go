@@ -62,7 +62,7 @@ func packetOf(names *parser.Parser) (*endpoint.Row, monitor.Event) {
 
 func TestALateReaderGetsTheNamesOfThen(t *testing.T) {
 	node := &nodeOfEvents{}
-	names, flows := parser.New(node, node, node), ring.New(1024)
+	names, flows := parser.New(node, node, node), ring.New(&flow.Origin{}, 1024)
 	pod, event := packetOf(names)
 	flows.Put(names.Flow(event))
 	node.forgot = true
@@ -79,7 +79,7 @@ func TestALateReaderGetsTheNamesOfThen(t *testing.T) {
 
 func TestReadingAnEventAllocatesNothing(t *testing.T) {
 	node := &nodeOfEvents{}
-	names, flows := parser.New(node, node, node), ring.New(128) // memory is taken for 128 at a time
+	names, flows := parser.New(node, node, node), ring.New(&flow.Origin{}, 128) // memory is taken for 128 at a time
 	_, event := packetOf(names)
 	flows.Put(names.Flow(event))
 	if n := testing.AllocsPerRun(1000, func() { flows.Put(names.Flow(event)) }); n != 0 {
@@ -94,7 +94,7 @@ func BenchmarkReadingAnEvent(b *testing.B) {
 	for _, readers := range []int{0, 1, 100} {
 		b.Run(fmt.Sprintf("readers=%d", readers), func(b *testing.B) {
 			node := &nodeOfEvents{}
-			names, flows := parser.New(node, node, node), ring.New(16384)
+			names, flows := parser.New(node, node, node), ring.New(&flow.Origin{}, 16384)
 			_, event := packetOf(names)
 			for range 16384 {
 				flows.Put(names.Flow(event))
@@ -129,7 +129,7 @@ func BenchmarkReadingAnEvent(b *testing.B) {
 // BenchmarkDecodeAndFilter takes records of the kernel to a reader that wants none of them.
 func BenchmarkDecodeAndFilter(b *testing.B) {
 	node := &nodeOfEvents{}
-	names, flows, booted := parser.New(node, node, node), ring.New(16384), time.Now()
+	names, flows, booted := parser.New(node, node, node), ring.New(&flow.Origin{}, 16384), time.Now()
 	pod, _ := packetOf(names)
 	open := names.Connections(65536)
 	record := make([]byte, 88)

@@ -25,10 +25,8 @@ type Ring struct {
 }
 
 // New returns an empty ring for size flows, at least one.
-func New(size int) *Ring { return NewOf(&flow.Origin{}, size) }
-
-// NewOf is like New, for the flows of a named agent.
-func NewOf(origin *flow.Origin, size int) *Ring {
+// origin names their agent.
+func New(origin *flow.Origin, size int) *Ring {
 	n := max(size, 1)
 	return &Ring{size: uint64(n), origin: origin, started: time.Now(), chunks: make([]*[chunkFlows]flow.Flow, (n+chunkFlows-1)/chunkFlows)}
 }

@@ -35,7 +35,7 @@ func next(rd *reader) flow.Flow {
 }
 
 func TestEveryReaderGetsEveryFlow(t *testing.T) {
-	r := New(10)
+	r := New(&flow.Origin{}, 10)
 	r.Put(numbered(1)) // nobody reads
 	one, other := following(r, 0, all), following(r, 0, all)
 	r.Put(numbered(2))
@@ -48,7 +48,7 @@ func TestEveryReaderGetsEveryFlow(t *testing.T) {
 }
 
 func TestFollowEmitsTheFlowsFromBeforeItsEnd(t *testing.T) {
-	r, got := New(10), 0
+	r, got := New(&flow.Origin{}, 10), 0
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	subscribed := sync.OnceValue(func() error { r.Put(numbered(1)); r.Put(numbered(2)); cancel(); return nil })
@@ -58,7 +58,7 @@ func TestFollowEmitsTheFlowsFromBeforeItsEnd(t *testing.T) {
 }
 
 func TestLossIsToldWhereFlowsAreMissing(t *testing.T) {
-	r := New(3)
+	r := New(&flow.Origin{}, 3)
 	rd := following(r, 0, all)
 	read := func(want ...flow.Flow) {
 		t.Helper()
@@ -87,7 +87,7 @@ func TestLossIsToldWhereFlowsAreMissing(t *testing.T) {
 
 func TestWhatIsReadAndWhatIsToldAsLostMakeTheWhole(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		r := New(rapid.IntRange(0, 300).Draw(t, "size"))
+		r := New(&flow.Origin{}, rapid.IntRange(0, 300).Draw(t, "size"))
 		rd := following(r, 0, all)
 		position := 0 // the number of the next event, counted by the reader
 		read := func() {
@@ -130,7 +130,7 @@ func TestWhatIsReadAndWhatIsToldAsLostMakeTheWhole(t *testing.T) {
 }
 
 func TestAStuckReaderDelaysNobody(t *testing.T) {
-	r := New(64)
+	r := New(&flow.Origin{}, 64)
 	stuck, reader := following(r, 0, all), following(r, 0, all)
 	const n, writers = 2000, 4
 	var wg sync.WaitGroup
@@ -163,7 +163,7 @@ func TestAStuckReaderDelaysNobody(t *testing.T) {
 }
 
 func TestALateReaderGetsTheLastFlowsThatItWants(t *testing.T) {
-	r := New(300)
+	r := New(&flow.Origin{}, 300)
 	for i := range 1000 {
 		r.Put(numbered(i))
 	}
@@ -182,7 +182,7 @@ func TestALateReaderGetsTheLastFlowsThatItWants(t *testing.T) {
 
 func TestAReaderWaitsForTheNextFlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := New(10)
+		r := New(&flow.Origin{}, 10)
 		got := make(chan uint32)
 		ctx, cancel := context.WithCancel(t.Context())
 		ready, done := make(chan struct{}), make(chan error)
@@ -215,7 +215,7 @@ func TestAReaderWaitsForTheNextFlow(t *testing.T) {
 }
 
 func TestMemoryIsTakenAsFlowsCome(t *testing.T) {
-	r := New(16384)
+	r := New(&flow.Origin{}, 16384)
 	r.Put(numbered(1))
 	taken := 0
 	for _, c := range r.chunks {
@@ -241,7 +241,7 @@ func other() flow.Flow {
 }
 
 func TestAFlowThatNobodyWantsAllocatesNothing(t *testing.T) {
-	r, f := New(1024), other()
+	r, f := New(&flow.Origin{}, 1024), other()
 	rd := unwanted(r)
 	for range 1024 {
 		r.Put(f)
@@ -259,7 +259,7 @@ func TestAFlowThatNobodyWantsAllocatesNothing(t *testing.T) {
 
 // BenchmarkAFlowThatNobodyWants is the price of one flow for one reader.
 func BenchmarkAFlowThatNobodyWants(b *testing.B) {
-	r := New(16384)
+	r := New(&flow.Origin{}, 16384)
 	for range 16384 {
 		r.Put(other())
 	}
@@ -275,7 +275,7 @@ func BenchmarkAFlowThatNobodyWants(b *testing.B) {
 }
 
 func BenchmarkPut(b *testing.B) {
-	r, f := New(16384), other()
+	r, f := New(&flow.Origin{}, 16384), other()
 	b.ReportAllocs()
 	for b.Loop() {
 		r.Put(f)

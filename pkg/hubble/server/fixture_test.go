@@ -103,7 +103,7 @@ func start(t *testing.T, flows ...flow.Flow) (*transport.Client, *ring.Ring) {
 	agent := fakeAgent{lists: make(chan []*workload.Node, 2)}
 	agent.lists <- []*workload.Node{node("n1", "192.0.2.1"), node("n2", "192.0.2.2"), node("n3", "192.0.2.3"), node("api", "192.0.2.9")}
 	agent.lists <- []*workload.Node{node("n1", "192.0.2.1"), node("n2", "2001:db8::2")}
-	s := &Server{Flows: ring.NewOf(&flow.Origin{Cluster: "c", Node: "n1"}, 1024), Agent: agent, Socket: "@" + rand.Text(), Addr: netip.MustParseAddrPort("[::]:4244")}
+	s := &Server{Flows: ring.New(&flow.Origin{Cluster: "c", Node: "n1"}, 1024), Agent: agent, Socket: "@" + rand.Text(), Addr: netip.MustParseAddrPort("[::]:4244")}
 	s.Flows.Status().Origin.Labels = func() labels.LabelArray { return labels.NewLabelArray(labels.New(labels.SourceK8s, "zone", "a")) }
 	for _, f := range flows {
 		s.Flows.Put(f)

@@ -98,13 +98,11 @@ func (c *Map) remove(of netip.Addr, drop func(*Flow) bool, gone func(Flow)) (del
 
 // Ending says how a flow that was deleted at now has ended: "closed", "reset", "expired" or
 // "purged", and when its last packet passed. Times are seconds of bpf.FlowTime.
+// udpIdle is the idle time of UDP on the node.
 //
 // An entry has one flag for FIN and RST, so a reset is inferred. A half-closed connection that
 // expires looks like one that was reset after a day, and counts as reset.
-func (f Flow) Ending(now uint32) (how string, last uint32) { return f.EndingWith(now, DefaultUDPIdle) }
-
-// EndingWith is Ending on a node with another idle time of UDP.
-func (f Flow) EndingWith(now uint32, udpIdle time.Duration) (how string, last uint32) {
+func (f Flow) Ending(now uint32, udpIdle time.Duration) (how string, last uint32) {
 	const leastToClose = 4 // packets: a SYN and a FIN of each end
 	how, timeout := "expired", uint32(timeoutSYN)
 	if f.Expires > now {

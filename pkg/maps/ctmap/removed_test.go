@@ -24,7 +24,7 @@ func TestAnEntryTellsHowAndWhenItsFlowEnded(t *testing.T) {
 		{"expired", 160, Flow{Protocol: 6, Expires: 160}},
 		{"purged", 130, Flow{Protocol: 17, Expires: 160}},
 	} {
-		how, at := c.f.Ending(c.now)
+		how, at := c.f.Ending(c.now, DefaultUDPIdle)
 		require.Equal(t, []any{c.how, uint32(last)}, []any{how, at}, "%+v", c.f)
 	}
 	source, err := os.ReadFile("../../../bpf/lib/flows.h")
@@ -34,6 +34,6 @@ func TestAnEntryTellsHowAndWhenItsFlowEnded(t *testing.T) {
 	}
 	require.Regexp(t, fmt.Sprintf(`udp_idle .* = %d;`, timeoutAnswered), string(source))
 
-	_, at := Flow{Protocol: 17, SeenReply: true, Expires: 3700}.EndingWith(3700, time.Hour)
+	_, at := Flow{Protocol: 17, SeenReply: true, Expires: 3700}.Ending(3700, time.Hour)
 	require.EqualValues(t, 100, at)
 }

@@ -231,8 +231,8 @@ func (c Config) upkeep(routers func([]netip.Addr), nodes *cluster.Cluster) []upk
 		upkeep.DefaultRoutes(),
 		upkeep.Settings(filepath.Join(c.StateDir, "sysctls.json"), c.IPv4.Prefix.IsValid(), c.IPv6.Prefix.IsValid()),
 		upkeep.Addresses(pools),
-		upkeep.ChangingRoutes(route.Table(c.RouteTable), func() []upkeep.Pool { return c.closedPrefixes(pools, nodes) }),
-		upkeep.ForwardWith(pools, c.AcceptForward, c.transit(nodes)),
+		upkeep.Routes(route.Table(c.RouteTable), func() []upkeep.Pool { return c.closedPrefixes(pools, nodes) }),
+		upkeep.Forward(pools, c.AcceptForward, c.transit(nodes)),
 		upkeep.Bandwidth(),
 	}, nodes.Steps()...)
 }

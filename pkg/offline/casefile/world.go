@@ -83,11 +83,11 @@ func (w *World) apply(object []byte) error {
 		return err
 	}
 	for _, o := range objects {
-		ps, err := k8s.Translate(o, k8s.Options{ClusterName: w.Cluster})
+		translated, err := k8s.Translate(o, k8s.Options{ClusterName: w.Cluster})
 		if err != nil {
 			return err
 		}
-		w.policies[o.ID()] = ps
+		w.policies[o.ID()] = translated.Policies
 	}
 	return nil
 }
@@ -104,7 +104,9 @@ func (w *World) translateCalico() (err error) {
 		if _, isPolicy := o.Value.(*calico.Policy); !isPolicy {
 			continue
 		}
-		if w.policies[id], err = k8s.Translate(o, options); err != nil {
+		translated, err := k8s.Translate(o, options)
+		w.policies[id] = translated.Policies
+		if err != nil {
 			return err
 		}
 	}

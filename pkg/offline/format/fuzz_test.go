@@ -70,17 +70,17 @@ func meaning(text []byte) (map[string][]*types.Policy, error) {
 		if err != nil {
 			return nil, err
 		}
-		ps, err := k8s.Translate(o, k8s.Options{ClusterName: "c"})
+		translated, err := k8s.Translate(o, k8s.Options{ClusterName: "c"})
 		if err != nil {
 			return nil, err
 		}
-		for _, p := range ps {
+		for _, p := range translated.Policies {
 			p.Resource.Line = 0
 			for i := range p.Rules {
 				p.Rules[i].Ref.Line, p.Rules[i].Ref.Resource.Line = 0, 0
 			}
 		}
-		out[o.ID()] = append(out[o.ID()], ps...)
+		out[o.ID()] = append(out[o.ID()], translated.Policies...)
 	}
 	return out, nil
 }

@@ -220,7 +220,7 @@ func (w *watch) typical(c *cluster, sp *policy.SelectorPolicy, dir types.Directi
 		}
 		q = packet{cmp.Or(p.Proto, q.proto), cmp.Or(p.Port, names[types.NamedPort{Name: p.Name, Proto: p.Proto}])}
 	}
-	f.decided = sp.Matching(c.Index, dir, peer.id, peer.where, q.proto, q.port)[0].Entry.Rule == r.ID
+	f.decided = sp.Matching(nil, c.Index, dir, peer.id, peer.where, q.proto, q.port)[0].Entry.Rule == r.ID
 }
 
 // peers asks about the packets to or from every kind of peer, as long as all
@@ -236,7 +236,7 @@ func (w *watch) peers(c *cluster, sp *policy.SelectorPolicy, dir types.Direction
 		}
 		w.asked += len(packets)
 		for _, q := range packets {
-			w.note(sp.Matching(c.Index, dir, peer.id, peer.where, q.proto, q.port))
+			w.note(sp.Matching(nil, c.Index, dir, peer.id, peer.where, q.proto, q.port))
 		}
 	}
 }
@@ -325,11 +325,11 @@ func (w *watch) undoer(c *cluster, sp *policy.SelectorPolicy, dir types.Directio
 		return ""
 	}
 	for _, q := range packets {
-		allows := slices.ContainsFunc(sp.Matching(c.Index, dir, block, block, q.proto, q.port), func(m policy.Match) bool { return m.Ref.Key() == r.Ref.Key() })
+		allows := slices.ContainsFunc(sp.Matching(nil, c.Index, dir, block, block, q.proto, q.port), func(m policy.Match) bool { return m.Ref.Key() == r.Ref.Key() })
 		if !allows {
 			continue
 		}
-		m := sp.Matching(c.Index, dir, at, at, q.proto, q.port)[0]
+		m := sp.Matching(nil, c.Index, dir, at, at, q.proto, q.port)[0]
 		if m.Ref.Kind != types.KindPolicy || m.Entry.Verdict != types.Allow {
 			return ""
 		}

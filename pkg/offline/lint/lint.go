@@ -225,7 +225,7 @@ func (l *linter) add(o *k8s.Object, opts k8s.Options) {
 				"%s lists %q, which is not a code", IgnoreAnnotation, id)
 		}
 	}
-	tr, err := k8s.TranslateTraced(*o, opts)
+	tr, err := k8s.Translate(*o, opts)
 	if err != nil {
 		l.refused(o, err)
 		return

@@ -154,8 +154,8 @@ func (l *linter) deniesOfOwnCluster(joined *simulate.Cluster, opts k8s.Options) 
 	opts.ClusterName = ""
 	unlimited := map[string][]types.Peer{}
 	for _, p := range l.parts {
-		policies, _ := k8s.Translate(*p.object, opts) // it has been translated before
-		for _, policy := range policies {
+		translated, _ := k8s.Translate(*p.object, opts) // it has been translated before
+		for _, policy := range translated.Policies {
 			for _, r := range policy.Rules {
 				unlimited[r.Ref.Key()] = r.Peers
 			}

@@ -116,7 +116,7 @@ func (all effects) direction(c *cluster, sp *policy.SelectorPolicy, dir types.Di
 	for _, peer := range peers {
 		all.quic(c, sp, dir, peer.id, peer.where)
 		for _, q := range packets {
-			matches := sp.Matching(c.Index, dir, peer.id, peer.where, q.proto, q.port)
+			matches := sp.Matching(nil, c.Index, dir, peer.id, peer.where, q.proto, q.port)
 			if matches[0].Ref.Kind == types.KindParserConflict {
 				all.conflict(d.Proxied(matches[1:]))
 			}
@@ -202,7 +202,7 @@ func bypass(c *cluster, sp *policy.SelectorPolicy) string {
 	for _, resolver := range publicResolvers {
 		e := c.WithNames(c.End(netip.MustParseAddr(resolver[1])), resolver[0])
 		for _, q := range []packet{{wtypes.ProtoUDP, 53}, {wtypes.ProtoTCP, 53}, {wtypes.ProtoTCP, 853}, {wtypes.ProtoUDP, 853}, {wtypes.ProtoTCP, 443}} {
-			matches := sp.Matching(c.Index, types.Egress, e.Identity, e.Prefix, q.proto, q.port)
+			matches := sp.Matching(nil, c.Index, types.Egress, e.Identity, e.Prefix, q.proto, q.port)
 			if matches[0].Entry.Verdict == types.Allow && sp.Egress.Proxied(matches) == nil {
 				return fmt.Sprintf("at %s on %d/%s, which is allowed by %s", resolver[0], q.port, q.proto, matches[0].Ref)
 			}

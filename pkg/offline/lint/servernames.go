@@ -74,11 +74,11 @@ func refusing(d *policy.DirectionPolicy, matches []policy.Match) []*policy.Resol
 // quic notes the TLS rules that one peer can avoid by HTTP/3.
 func (all effects) quic(c *cluster, sp *policy.SelectorPolicy, dir types.Direction, id, where identity.NumericIdentity) {
 	d := sp.Direction(dir)
-	udp := sp.Matching(c.Index, dir, id, where, wtypes.ProtoUDP, httpsPort)
+	udp := sp.Matching(nil, c.Index, dir, id, where, wtypes.ProtoUDP, httpsPort)
 	if udp[0].Entry.Verdict != types.Allow || udp[0].Ref.Kind != types.KindPolicy || d.Proxied(udp) != nil {
 		return
 	}
-	for _, r := range refusing(d, sp.Matching(c.Index, dir, id, where, wtypes.ProtoTCP, httpsPort)) {
+	for _, r := range refusing(d, sp.Matching(nil, c.Index, dir, id, where, wtypes.ProtoTCP, httpsPort)) {
 		all.of(r.Ref).quic = udp[0].Ref.String()
 	}
 }
@@ -108,8 +108,8 @@ func (all effects) conflictsBetweenEnds(c *cluster) {
 				continue
 			}
 			for _, q := range packets {
-				egress := client.Matching(c.Index, types.Egress, to.Identity, to.Prefix, q.proto, q.port)
-				ingress := server.Matching(c.Index, types.Ingress, from.Identity, from.Prefix, q.proto, q.port)
+				egress := client.Matching(nil, c.Index, types.Egress, to.Identity, to.Prefix, q.proto, q.port)
+				ingress := server.Matching(nil, c.Index, types.Ingress, from.Identity, from.Prefix, q.proto, q.port)
 				all.conflict(slices.Concat(refusing(&client.Egress, egress), refusing(&server.Ingress, ingress)))
 			}
 		}

@@ -22,9 +22,9 @@ func withCalicoEgress(t *testing.T, rules string) simulate.Sketch {
 	require.NoError(t, err)
 	o, err := docs[0].Calico()
 	require.NoError(t, err)
-	policies, err := k8s.Translate(o, k8s.Options{})
+	translated, err := k8s.Translate(o, k8s.Options{})
 	require.NoError(t, err)
-	return simulate.Sketch{Cluster: "default", Policies: policies}
+	return simulate.Sketch{Cluster: "default", Policies: translated.Policies}
 }
 
 const allowTCP, allowUDP = "{action: Allow, protocol: TCP},", "{action: Allow, protocol: UDP},"

@@ -75,9 +75,9 @@ func withCalico(t *testing.T, w World, texts []string) (World, *Cluster) {
 		require.NoError(t, err)
 		known.Add(o.Value)
 		if strings.HasSuffix(d.Kind, "Policy") {
-			policies, err := k8s.Translate(o, k8s.Options{References: &k8s.References{Calico: known}})
+			translated, err := k8s.Translate(o, k8s.Options{References: &k8s.References{Calico: known}})
 			require.NoError(t, err)
-			w.Policies = append(w.Policies, policies...)
+			w.Policies = append(w.Policies, translated.Policies...)
 		}
 	}
 

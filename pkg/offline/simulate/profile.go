@@ -166,7 +166,7 @@ func (s *ruleSet) judge(peer *class) *profile {
 	for r := range cutAt(cuts) {
 		var next step
 		if r.first == otherPorts || singled.overlaps(r) {
-			matches := s.policy.MatchingIn(s.c.matches, index, s.dir, peer.Identity, peer.Prefix, r.first.proto(), uint16(r.first))
+			matches := s.policy.Matching(s.c.matches, index, s.dir, peer.Identity, peer.Prefix, r.first.proto(), uint16(r.first))
 			next, s.c.matches = step{r, matches[0].Entry.Verdict, matches[0].Entry.Rule, s.limit(matches, peer.Labels.HasWorld())}, matches
 		} else { // like the other ports that no rule names
 			next = p.steps[0]

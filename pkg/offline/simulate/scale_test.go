@@ -190,6 +190,6 @@ func TestAnAddressIsNotComparedWithEachBlockOfALongList(t *testing.T) {
 
 	for a, want := range map[netip.Addr]types.Verdict{listed: types.Deny, listed.Next(): types.Allow} {
 		from := c.End(a)
-		require.Equal(t, want, sp.Matching(c.Index, types.Ingress, from.Identity, from.Prefix, wtypes.ProtoTCP, 80)[0].Entry.Verdict, a)
+		require.Equal(t, want, sp.Matching(nil, c.Index, types.Ingress, from.Identity, from.Prefix, wtypes.ProtoTCP, 80)[0].Entry.Verdict, a)
 	}
 }

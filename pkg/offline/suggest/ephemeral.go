@@ -101,8 +101,8 @@ func (m *maker) allowedEphemeral(use portUse) (ports []port) {
 
 // rememberEphemeral keeps the clauses of an existing policy that allow a high port for some pods.
 func (m *maker) rememberEphemeral(o k8s.Object) {
-	policies, _ := k8s.Translate(o, k8s.Options{ClusterName: m.clusterName()}) // an invalid policy allows nothing
-	for _, c := range clauses.Of(policies...) {
+	translated, _ := k8s.Translate(o, k8s.Options{ClusterName: m.clusterName()}) // an invalid policy allows nothing
+	for _, c := range clauses.Of(translated.Policies...) {
 		if c.Allows() && c.Peer != nil && c.Peer.Labels != nil && c.Port != nil && c.Port.Port >= firstEphemeral {
 			m.ephemeralClauses = append(m.ephemeralClauses, c)
 		}

@@ -31,8 +31,8 @@ func (m *maker) readExisting() {
 			m.rememberEphemeral(o)
 		}
 
-		policies, err := k8s.Translate(o, options)
-		m.coarse.existing = append(m.coarse.existing, policies...)
+		translated, err := k8s.Translate(o, options)
+		m.coarse.existing = append(m.coarse.existing, translated.Policies...)
 
 		o = m.asSuggestionOfGroup(o)
 		m.rememberIgnored(o)
@@ -44,7 +44,7 @@ func (m *maker) readExisting() {
 		if err != nil && (o.Namespace == "" || m.covers(o.Namespace)) {
 			m.note("what %s allows and isolates is not known here; %s explains it", o.Resource, lintCommand(o))
 		}
-		for _, p := range policies {
+		for _, p := range translated.Policies {
 			if !p.Nodes && p.Gateway == nil && p.Expires.IsZero() {
 				m.usersPolicies[o.Namespace] = append(m.usersPolicies[o.Namespace], p)
 			}

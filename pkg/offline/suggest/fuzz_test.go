@@ -39,7 +39,7 @@ func FuzzFrom(f *testing.F) {
 				events = append(events, e)
 			}
 		}
-		r, err := suggest.From(events, suggest.Options{})
+		r, err := suggest.From(events, nil, suggest.Options{})
 		if err != nil {
 			require.Empty(t, r)
 			return

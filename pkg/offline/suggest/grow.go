@@ -246,9 +246,9 @@ func (m *maker) translate(policy any) (*types.Policy, error) {
 	if err != nil {
 		return nil, err
 	}
-	policies, err := k8s.Translate(object, k8s.Options{ClusterName: m.clusterName()})
+	translated, err := k8s.Translate(object, k8s.Options{ClusterName: m.clusterName()})
 	if err != nil {
 		return nil, fmt.Errorf("the policy made from the flows is not valid: %w", err)
 	}
-	return policies[0], nil
+	return translated.Policies[0], nil
 }

@@ -27,7 +27,7 @@ func TestAJobThatEndsWithADateGetsItsRule(t *testing.T) {
 			Source:      gen.EventPeer{IP: "10.0.0.2", Workload: "Job/" + job, Labels: []string{namespace, "k8s:job-name=" + job}},
 			Destination: gen.EventPeer{IP: "10.0.0.3", Port: 5432, Labels: []string{namespace, "k8s:app=db"}},
 		}
-		ofEvent, err := From([]gen.Event{e}, Options{})
+		ofEvent, err := From([]gen.Event{e}, nil, Options{})
 		require.NoError(t, err)
 
 		row, _ := history.RowOf(&e, func(string) bool { return false })

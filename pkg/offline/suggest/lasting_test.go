@@ -262,7 +262,7 @@ func TestEventsAlsoGetTheDeclaredRules(t *testing.T) {
 		events = append(events, row.Event())
 	}
 
-	r, err := suggest.FromEvents(events, cluster, suggest.Options{KeepLabels: []string{"version"}})
+	r, err := suggest.From(events, cluster, suggest.Options{KeepLabels: []string{"version"}})
 	require.NoError(t, err)
 	assert.Contains(t, yamlOf(t, r), "version: v1")
 	assert.Empty(t, cut(t, r, call{from: outsider, to: server, port: 80}))

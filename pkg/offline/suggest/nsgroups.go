@@ -182,8 +182,8 @@ func (m *maker) asSuggestionOfGroup(o k8s.Object) k8s.Object {
 		return o
 	}
 
-	policies, _ := k8s.Translate(o, k8s.Options{}) // the caller reports the error
-	for _, group := range nsgroup.OfAll(policies) {
+	translated, _ := k8s.Translate(o, k8s.Options{}) // the caller reports the error
+	for _, group := range nsgroup.OfAll(translated.Policies) {
 		if namespaced, ok := group.Namespaced(o); ok {
 			m.nsGroups.byName[group.Name()] = group
 			return namespaced

@@ -79,9 +79,9 @@ func (k talk) event(dir gen.Direction, v gen.Verdict) gen.Event {
 func translate(t require.TestingT, objects []k8s.Object) []*types.Policy {
 	var out []*types.Policy
 	for _, o := range objects {
-		ps, err := k8s.Translate(o, k8s.Options{ClusterName: "default"})
+		translated, err := k8s.Translate(o, k8s.Options{ClusterName: "default"})
 		require.NoError(t, err, "%s", o.Resource)
-		out = append(out, ps...)
+		out = append(out, translated.Policies...)
 	}
 	return out
 }
@@ -154,7 +154,7 @@ func TestSuggestionsAllowWhatWasRecordedAndNothingElse(t *testing.T) {
 				allowed[key(k)] = true
 			}
 		}
-		r, err := suggest.From(events, suggest.Options{Kind: kind})
+		r, err := suggest.From(events, nil, suggest.Options{Kind: kind})
 		require.NoError(t, err)
 		policies := translate(t, r.Objects)
 		w := world(actors)
@@ -181,7 +181,7 @@ func TestManyPortsFitTheLists(t *testing.T) {
 		events = append(events, talk{a, b, wtypes.ProtoTCP, 1000 + port}.event(gen.DirectionEgress, gen.VerdictAllow),
 			talk{a, b, wtypes.ProtoICMPv6, port}.event(gen.DirectionEgress, gen.VerdictAllow))
 	}
-	r, err := suggest.From(events, suggest.Options{Kind: api.KindNamespaced})
+	r, err := suggest.From(events, nil, suggest.Options{Kind: api.KindNamespaced})
 	require.NoError(t, err)
 	policies := translate(t, r.Objects)
 	for port := range uint16(110) {
@@ -195,7 +195,7 @@ func TestManyPortsFitTheLists(t *testing.T) {
 // A NetworkPolicy has no types of ICMP: what is asked for as one allows more, and says so.
 func TestICMPInANetworkPolicyIsNoted(t *testing.T) {
 	a, b := podActor(0, "x", map[string]string{"app": "a"}), podActor(1, "x", map[string]string{"app": "b"})
-	r, err := suggest.From([]gen.Event{talk{a, b, wtypes.ProtoICMP, 8}.event(gen.DirectionEgress, gen.VerdictAllow)}, suggest.Options{Kind: k8s.KindNetworkPolicy})
+	r, err := suggest.From([]gen.Event{talk{a, b, wtypes.ProtoICMP, 8}.event(gen.DirectionEgress, gen.VerdictAllow)}, nil, suggest.Options{Kind: k8s.KindNetworkPolicy})
 	require.NoError(t, err)
 	require.Len(t, r.Notes, 1)
 	v := oracle.Judge(world([]actor{a, b}), translate(t, r.Objects), types.ModeDefault, oracle.Connection{Src: a.addr, Dst: b.addr, Proto: wtypes.ProtoICMP, Port: 8})
@@ -205,7 +205,7 @@ func TestICMPInANetworkPolicyIsNoted(t *testing.T) {
 func TestAFlowThatOneEndDeniedIsNotAllowed(t *testing.T) {
 	a, b := podActor(0, "x", map[string]string{"app": "a"}), podActor(1, "x", map[string]string{"app": "b"})
 	k := talk{a, b, wtypes.ProtoTCP, 80}
-	r, err := suggest.From([]gen.Event{k.event(gen.DirectionEgress, gen.VerdictAllow), k.event(gen.DirectionIngress, gen.VerdictDeny)}, suggest.Options{})
+	r, err := suggest.From([]gen.Event{k.event(gen.DirectionEgress, gen.VerdictAllow), k.event(gen.DirectionIngress, gen.VerdictDeny)}, nil, suggest.Options{})
 	require.NoError(t, err)
 	require.Len(t, r.Objects, 2)
 	v := oracle.Judge(world([]actor{a, b}), translate(t, r.Objects), types.ModeDefault, oracle.Connection{Src: a.addr, Dst: b.addr, Proto: k.proto, Port: 80})
@@ -216,7 +216,7 @@ func TestAFlowThatOneEndDeniedIsNotAllowed(t *testing.T) {
 // The local node may always reach its pods, so that it needs no rule.
 func TestTheLocalNodeNeedsNoRule(t *testing.T) {
 	a := podActor(0, "x", map[string]string{"app": "a"})
-	r, err := suggest.From([]gen.Event{talk{others()[3], a, wtypes.ProtoTCP, 80}.event(gen.DirectionIngress, gen.VerdictAllow)}, suggest.Options{})
+	r, err := suggest.From([]gen.Event{talk{others()[3], a, wtypes.ProtoTCP, 80}.event(gen.DirectionIngress, gen.VerdictAllow)}, nil, suggest.Options{})
 	require.NoError(t, err)
 	policies := translate(t, r.Objects)
 	require.Len(t, policies, 1)
@@ -232,7 +232,7 @@ func TestDropsByPolicyAreVerdicts(t *testing.T) {
 	dropped.Type = gen.EventDrop
 	for reason, allowed := range map[string]bool{"policy-deny": false, "policy-default-deny": false, drop.FragNotFound.String(): true} {
 		dropped.Reason = reason
-		r, err := suggest.From([]gen.Event{k.event(gen.DirectionEgress, gen.VerdictAllow), dropped}, suggest.Options{})
+		r, err := suggest.From([]gen.Event{k.event(gen.DirectionEgress, gen.VerdictAllow), dropped}, nil, suggest.Options{})
 		require.NoError(t, err)
 		v := oracle.Judge(world([]actor{a, b}), translate(t, r.Objects), types.ModeDefault, oracle.Connection{Src: a.addr, Dst: b.addr, Proto: k.proto, Port: k.port})
 		require.Equal(t, allowed, v.Egress.Verdict == types.Allow, reason)
@@ -249,7 +249,7 @@ func TestWhatPassedInAuditModeIsAllowed(t *testing.T) {
 	audit.Type, audit.Reason = gen.EventAudit, drop.Policy.String()
 	for other, allowed := range map[gen.Verdict]bool{gen.VerdictAllow: true, gen.VerdictDeny: false} {
 		for _, events := range [][]gen.Event{{k.event(gen.DirectionEgress, other), audit}, {audit, k.event(gen.DirectionEgress, other)}} {
-			r, err := suggest.From(events, suggest.Options{})
+			r, err := suggest.From(events, nil, suggest.Options{})
 			require.NoError(t, err)
 			require.Len(t, r.Objects, 2)
 			require.Len(t, r.Notes, 1)
@@ -266,10 +266,10 @@ func TestTheOrderOfEventsChangesNothing(t *testing.T) {
 	for _, k := range []talk{{a, b, wtypes.ProtoTCP, 80}, {a, b, wtypes.ProtoUDP, 53}, {b, a, wtypes.ProtoTCP, 443}, {others()[0], b, wtypes.ProtoTCP, 80}} {
 		events = append(events, k.event(gen.DirectionIngress, gen.VerdictAllow))
 	}
-	first, err := suggest.From(events, suggest.Options{})
+	first, err := suggest.From(events, nil, suggest.Options{})
 	require.NoError(t, err)
 	slices.Reverse(events)
-	second, err := suggest.From(events, suggest.Options{})
+	second, err := suggest.From(events, nil, suggest.Options{})
 	require.NoError(t, err)
 	require.Equal(t, first, second)
 }
@@ -284,7 +284,7 @@ func TestManyAddressesBecomeTheWorld(t *testing.T) {
 	}
 	far := netip.MustParseAddr("198.51.100.1")
 	for limit, want := range map[int]bool{5: false, 4: true} {
-		r, err := suggest.From(events, suggest.Options{MaxAddresses: limit})
+		r, err := suggest.From(events, nil, suggest.Options{MaxAddresses: limit})
 		require.NoError(t, err)
 		v := oracle.Judge(world([]actor{a}), translate(t, r.Objects), types.ModeDefault, oracle.Connection{Src: far, Dst: a.addr, Proto: wtypes.ProtoTCP, Port: 443})
 		require.Equal(t, want, v.Allowed())
@@ -293,7 +293,7 @@ func TestManyAddressesBecomeTheWorld(t *testing.T) {
 }
 
 func TestWhatIsNoVerdictIsLeftOutAndNoted(t *testing.T) {
-	r, err := suggest.From([]gen.Event{{Type: gen.EventLost, Lost: 3}}, suggest.Options{})
+	r, err := suggest.From([]gen.Event{{Type: gen.EventLost, Lost: 3}}, nil, suggest.Options{})
 	require.NoError(t, err)
 	require.Empty(t, r.Objects)
 	require.Len(t, r.Notes, 1)
@@ -301,28 +301,28 @@ func TestWhatIsNoVerdictIsLeftOutAndNoted(t *testing.T) {
 	k := talk{others()[0], podActor(0, "x", nil), wtypes.ProtoTCP, 80}
 	good, strange, nowhere, zero := k.event(gen.DirectionIngress, gen.VerdictAllow), k.event(gen.DirectionIngress, "perhaps"), k.event("sideways", gen.VerdictAllow), k
 	zero.port = 0
-	r, err = suggest.From([]gen.Event{good, strange, nowhere, zero.event(gen.DirectionIngress, gen.VerdictAllow)}, suggest.Options{})
+	r, err = suggest.From([]gen.Event{good, strange, nowhere, zero.event(gen.DirectionIngress, gen.VerdictAllow)}, nil, suggest.Options{})
 	require.NoError(t, err)
 	require.Len(t, r.Notes, 1)
 	require.Contains(t, r.Notes[0], "3 events")
-	only, err := suggest.From([]gen.Event{good}, suggest.Options{})
+	only, err := suggest.From([]gen.Event{good}, nil, suggest.Options{})
 	require.NoError(t, err)
 	require.Equal(t, only.Objects, r.Objects)
 }
 
 func TestSuggestRefuses(t *testing.T) {
-	_, err := suggest.From(nil, suggest.Options{Kind: "Ingress"})
+	_, err := suggest.From(nil, nil, suggest.Options{Kind: "Ingress"})
 	require.ErrorContains(t, err, "Ingress")
 	bad := talk{others()[0], podActor(0, "x", nil), wtypes.ProtoTCP, 80}.event(gen.DirectionIngress, gen.VerdictAllow)
 	bad.Source.IP = "nowhere"
-	_, err = suggest.From([]gen.Event{bad}, suggest.Options{})
+	_, err = suggest.From([]gen.Event{bad}, nil, suggest.Options{})
 	require.ErrorContains(t, err, "nowhere")
 	require.True(t, strings.Contains(err.Error(), "event 1"), err)
 	bad.Source = gen.EventPeer{Labels: []string{"k8s:io.kubernetes.pod.namespace="}}
-	_, err = suggest.From([]gen.Event{bad}, suggest.Options{})
+	_, err = suggest.From([]gen.Event{bad}, nil, suggest.Options{})
 	require.ErrorContains(t, err, "do not belong to a pod")
 	odd := talk{podActor(1, "x", map[string]string{"app": "a b"}), podActor(0, "x", nil), wtypes.ProtoTCP, 80}
-	_, err = suggest.From([]gen.Event{odd.event(gen.DirectionIngress, gen.VerdictAllow)}, suggest.Options{})
+	_, err = suggest.From([]gen.Event{odd.event(gen.DirectionIngress, gen.VerdictAllow)}, nil, suggest.Options{})
 	require.ErrorContains(t, err, "is not valid")
 }
 
@@ -341,7 +341,7 @@ func TestOnePolicyForAWorkloadHoldsForItsNextRelease(t *testing.T) {
 	}
 	for _, kind := range []string{k8s.KindNetworkPolicy, api.KindNamespaced} {
 		o := suggest.Options{Kind: kind, DNS: true, IgnoreLabels: []string{"build"}}
-		r, err := suggest.From(events, o)
+		r, err := suggest.From(events, nil, o)
 		require.NoError(t, err)
 		require.Len(t, r.Objects, 4, "web, db, the job and the name server")
 		require.Contains(t, fmt.Sprint(r.Notes), "job-name=once of x have only labels that change")
@@ -356,7 +356,7 @@ func TestOnePolicyForAWorkloadHoldsForItsNextRelease(t *testing.T) {
 			}
 		}
 		o.KeepLabels = []string{"helm.sh/chart"}
-		r, err = suggest.From(events, o)
+		r, err = suggest.From(events, nil, o)
 		require.NoError(t, err)
 		require.Len(t, r.Objects, 5, "the two releases of web are apart")
 	}

@@ -158,7 +158,7 @@ func judge(x *policy.Index, dir types.Direction, q Question) *Judgement {
 		return &Judgement{Direction: dir, Verdict: types.Deny, Isolating: subject.Policy.Direction(dir).Isolating,
 			Rule: policy.Match{Entry: types.Entry{Verdict: types.Deny}, Ref: types.RuleRef{Kind: types.KindClosed}}}
 	}
-	matches := subject.Policy.Matching(x, dir, peer.Identity, peer.PrefixIdentity, q.Proto, q.Port)
+	matches := subject.Policy.Matching(nil, x, dir, peer.Identity, peer.PrefixIdentity, q.Proto, q.Port)
 	j := &Judgement{Direction: dir, Verdict: matches[0].Entry.Verdict, Rule: matches[0], Isolating: subject.Policy.Direction(dir).Isolating}
 	if subject.IsTruncated && j.Verdict == types.Allow {
 		if subject.InKernel.Decide(dir, peer.Identity, peer.PrefixIdentity, q.Proto, q.Port).Verdict != types.Allow {

@@ -24,7 +24,8 @@ func translateCalico(t *testing.T, version, spec string) ([]*types.Policy, error
 		{NamedPort: workload.NamedPort{Proto: wtypes.ProtoTCP, Port: 1}, Target: workload.PortRef{Number: 5432}},
 		{NamedPort: workload.NamedPort{Proto: wtypes.ProtoUDP, Port: 2}, Target: workload.PortRef{Name: "stats"}},
 	}}
-	return Translate(o, Options{References: &References{Services: map[string]*workload.Service{"shop/db": db}}})
+	translated, err := Translate(o, Options{References: &References{Services: map[string]*workload.Service{"shop/db": db}}})
+	return translated.Policies, err
 }
 
 // calicoRuleText prints the only rule of some policies as "subject: peers ports".

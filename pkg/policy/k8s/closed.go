@@ -140,11 +140,11 @@ func (c *closer) try(spec fields) (Object, *types.Policy) {
 	if err != nil {
 		return o, nil
 	}
-	ps, err := Translate(o, Options{})
+	translated, err := Translate(o, Options{})
 	if err != nil {
 		return o, nil
 	}
-	return o, ps[0]
+	return o, translated.Policies[0]
 }
 
 // addSpec reports whether the spec has a closed form, or needs none.

@@ -23,9 +23,9 @@ func failClosed(t *testing.T, text string) (*ClosedForm, []*types.Policy) {
 	if form == nil {
 		return nil, nil
 	}
-	ps, err := Translate(o, Options{ClusterName: cluster})
+	translated, err := Translate(o, Options{ClusterName: cluster})
 	require.NoError(t, err)
-	return form, ps
+	return form, translated.Policies
 }
 
 func inTier(tier, rules string) string {

@@ -19,12 +19,12 @@ func tierPolicy(t *testing.T, version, spec string) (*types.Policy, error) {
 	if err != nil {
 		return nil, err
 	}
-	ps, err := Translate(objects[0], Options{ClusterName: "default"})
+	translated, err := Translate(objects[0], Options{ClusterName: "default"})
 	if err != nil {
 		return nil, err
 	}
-	require.Len(t, ps, 1)
-	return ps[0], nil
+	require.Len(t, translated.Policies, 1)
+	return translated.Policies[0], nil
 }
 
 func TestBothVersionsOfClusterNetworkPolicyMeanTheSame(t *testing.T) {

@@ -34,9 +34,9 @@ func TestAListIsTakenApart(t *testing.T) {
 	require.Len(t, objects, 2)
 	require.Equal(t, "NetworkPolicy/shop/q", objects[1].ID())
 	require.Equal(t, 10, objects[1].Line)
-	ps, err := Translate(objects[1], Options{})
+	translated, err := Translate(objects[1], Options{})
 	require.NoError(t, err)
-	require.Equal(t, 15, ps[0].Rules[0].Ref.Line)
+	require.Equal(t, 15, translated.Policies[0].Rules[0].Ref.Line)
 }
 
 func TestJSONIsReadToo(t *testing.T) {
@@ -117,9 +117,9 @@ func TestOtherKindsAreDecodedByTheSameRules(t *testing.T) {
 func TestObjectsThatNeverWereText(t *testing.T) {
 	o, err := NewObject(&networkingv1.NetworkPolicy{ObjectMeta: metav1.ObjectMeta{Name: "p"}, Spec: networkingv1.NetworkPolicySpec{Ingress: []networkingv1.NetworkPolicyIngressRule{{}}}})
 	require.NoError(t, err)
-	ps, err := Translate(o, Options{})
+	translated, err := Translate(o, Options{})
 	require.NoError(t, err)
-	require.Equal(t, "NetworkPolicy default/p ingress[0]", ps[0].Rules[0].Ref.String())
+	require.Equal(t, "NetworkPolicy default/p ingress[0]", translated.Policies[0].Rules[0].Ref.String())
 	_, err = NewObject(&corev1.Pod{})
 	require.Error(t, err)
 	_, err = Translate(Object{}, Options{})
@@ -176,15 +176,15 @@ func FuzzDecode(f *testing.F) {
 			t.Fatalf("%d objects of %d documents without an error", len(objects), len(docs))
 		}
 		for _, o := range objects {
-			ps, err := Translate(o, Options{ClusterName: "c"})
-			if (err == nil) != (len(ps) > 0) {
-				t.Fatalf("%d policies, error %v", len(ps), err)
+			translated, err := Translate(o, Options{ClusterName: "c"})
+			if (err == nil) != (len(translated.Policies) > 0) {
+				t.Fatalf("%d policies, error %v", len(translated.Policies), err)
 			}
 			known, err2 := Translate(o, Options{ClusterName: "c", References: references()})
 			if fmt.Sprint(err) != fmt.Sprint(err2) {
 				t.Fatalf("the references decide whether the object is right: %v, %v", err, err2)
 			}
-			for _, p := range append(ps, known...) {
+			for _, p := range append(translated.Policies, known.Policies...) {
 				for _, r := range p.Rules {
 					for _, peer := range r.Peers {
 						if peer.Labels != nil && peer.Labels.IsEmpty() {

@@ -8,7 +8,7 @@
 // networking.k8s.io/v1, the two kinds of policy/api, and ClusterNetworkPolicy,
 // AdminNetworkPolicy and BaselineAdminNetworkPolicy of
 // policy.networking.k8s.io. Policies can refer to other objects than pods: CIDR groups,
-// services and nodes. Translate gets these as References; TranslateTraced also returns
+// services and nodes. Translate gets these as References, and also returns
 // which of them a policy depends on.
 //
 // Calico's kinds are for the commands without an agent. Only Document.Calico decodes them, so

@@ -223,13 +223,13 @@ func (c *closer) closedGateway(spec fields, resource types.Resource) (*ClosedFor
 		if err != nil {
 			continue
 		}
-		policies, err := Translate(o, Options{})
+		translated, err := Translate(o, Options{})
 		if err != nil {
 			continue
 		}
 
 		form := &ClosedForm{}
-		for _, p := range policies {
+		for _, p := range translated.Policies {
 			p.Gateway.Gateways = nil
 			form.specs = append(form.specs, closedSpec{policy: *p})
 		}

@@ -60,11 +60,11 @@ func TestAWrongEgressPolicyIsRefusedWithItsFieldAndClosed(t *testing.T) {
 				assert.Nil(t, form, "its pods are not known")
 				return
 			}
-			policies, err := Translate(object, Options{})
+			translated, err := Translate(object, Options{})
 			require.NoError(t, err)
-			assert.True(t, policies[0].Gateway.Refused())
-			assert.Equal(t, c.closed, fmt.Sprint(policies[0].Gateway.Destinations))
-			assert.Empty(t, policies[0].Rules, "it opens nothing")
+			assert.True(t, translated.Policies[0].Gateway.Refused())
+			assert.Equal(t, c.closed, fmt.Sprint(translated.Policies[0].Gateway.Destinations))
+			assert.Empty(t, translated.Policies[0].Rules, "it opens nothing")
 		})
 	}
 }

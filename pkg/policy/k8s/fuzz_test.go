@@ -125,11 +125,11 @@ func fuzzDialect(f *testing.F, frame func(string) string, seeds ...string) {
 
 // meaning is the policies of an object, without the places they were read from.
 func meaning(t *testing.T, o Object) []*types.Policy {
-	ps, err := Translate(o, Options{ClusterName: "c", References: references()})
+	translated, err := Translate(o, Options{ClusterName: "c", References: references()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, p := range ps {
+	for _, p := range translated.Policies {
 		p.Resource.Line = 0
 		for i := range p.Rules {
 			r := &p.Rules[i]
@@ -144,7 +144,7 @@ func meaning(t *testing.T, o Object) []*types.Policy {
 			}
 		}
 	}
-	return ps
+	return translated.Policies
 }
 
 func FuzzNetworkPolicy(f *testing.F) {

@@ -49,7 +49,7 @@ func traced(t *testing.T, text string, r *References) Translation {
 	objects, err := Decode([]byte(text), "p.yaml")
 	require.NoError(t, err)
 	require.Len(t, objects, 1)
-	tr, err := TranslateTraced(objects[0], Options{ClusterName: cluster, References: r})
+	tr, err := Translate(objects[0], Options{ClusterName: cluster, References: r})
 	require.NoError(t, err)
 	return tr
 }

@@ -165,7 +165,7 @@ func (h *history) observe(t *rapid.T) {
 		}
 		for _, to := range []string{"10.0.0.1", "203.0.113.9"} {
 			id, where := h.locate(netip.MustParseAddr(to))
-			answer.Policy.Matching(x, types.Egress, id, where, http.Proto, 80)
+			answer.Policy.Matching(nil, x, types.Egress, id, where, http.Proto, 80)
 			answer.State.Decide(types.Ingress, id, where, http.Proto, 80)
 			explain.Explain(x, explain.Question{From: explain.Peer{Identity: s.Identity, Policy: answer.Policy, Addr: netip.MustParseAddr("10.0.0.9")},
 				To: explain.Peer{Identity: id, PrefixIdentity: where, Addr: netip.MustParseAddr(to)}, Proto: http.Proto, Port: 80, Policies: list})

@@ -60,9 +60,9 @@ func bigPolicies(t *testing.T) map[string][]*types.Policy {
 			i, i%100, i%1000, i%2000, set.String())
 		objects, err := k8s.Decode([]byte(text), "p.yaml")
 		require.NoError(t, err)
-		ps, err := k8s.Translate(objects[0], k8s.Options{ClusterName: "default", References: refs})
+		translated, err := k8s.Translate(objects[0], k8s.Options{ClusterName: "default", References: refs})
 		require.NoError(t, err)
-		out[objects[0].ID()] = ps
+		out[objects[0].ID()] = translated.Policies
 	}
 	return out
 }

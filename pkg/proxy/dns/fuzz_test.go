@@ -57,6 +57,6 @@ func FuzzStreams(f *testing.F) {
 		client, accepted := pair()
 		ends.Go(func() { client.Write(queries); client.CloseWrite() })
 		ends.Go(func() { io.Copy(io.Discard, client); client.Close() })
-		r.ServeTCP(accepted, r.config.Guard.Flow(guard.Tuple{}))
+		r.ServeTCP(accepted, nil, r.config.Guard.Flow(guard.Tuple{}))
 	})
 }

@@ -90,7 +90,7 @@ func newRig(t *testing.T, network string) *rig {
 	l := must(net.Listen("tcp", "127.0.0.1:0"))
 	client := must(net.Dial("tcp", l.Addr().String()))
 	t.Cleanup(func() { l.Close(); client.Close() })
-	go r.ServeTCP(must(l.Accept()), r.config.Guard.Flow(guard.Tuple{Server: l.Addr().(*net.TCPAddr).AddrPort()}))
+	go r.ServeTCP(must(l.Accept()), nil, r.config.Guard.Flow(guard.Tuple{Server: l.Addr().(*net.TCPAddr).AddrPort()}))
 	var server net.Conn
 	r.ask = func(data []byte) { writeMessage(client, data) }
 	r.received = func() []byte { return must(readMessage(client)) }

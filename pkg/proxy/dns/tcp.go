@@ -21,10 +21,8 @@ const idleTimeout = 2 * time.Minute
 
 // ServeTCP serves a connection until one side closes it. Queries may be pipelined, and answers
 // may come in any order (RFC 7766).
-func (s *Server) ServeTCP(client net.Conn, flow *guard.Flow) { s.ServeDialled(client, nil, flow) }
-
-// ServeDialled is ServeTCP with a new connection to the server, unless that is nil.
-func (s *Server) ServeDialled(client net.Conn, server *net.TCPConn, flow *guard.Flow) {
+// server is a new connection to the server, or nil.
+func (s *Server) ServeTCP(client net.Conn, server *net.TCPConn, flow *guard.Flow) {
 	c := &tcpClient{server: s, conn: client, flow: flow, dialled: server}
 	err := c.serveQueries()
 	c.closeUnused()

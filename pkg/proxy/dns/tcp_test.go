@@ -33,7 +33,7 @@ func startDialled(t *testing.T) (client, server *net.TCPConn) {
 	}
 	client, in := pair(t)
 	server, out := pair(t)
-	go r.ServeDialled(socket.Quick(in), out, r.config.Guard.Flow(guard.Tuple{}))
+	go r.ServeTCP(socket.Quick(in), out, r.config.Guard.Flow(guard.Tuple{}))
 	return client, server
 }
 

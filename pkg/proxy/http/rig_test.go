@@ -80,7 +80,7 @@ func newRig(t testing.TB, server string, changes ...func(*Config)) *rig {
 			if r.early.Load() {
 				dialled, _ = net.DialTCP("tcp", nil, net.TCPAddrFromAddrPort(netip.MustParseAddrPort(server)))
 			}
-			r.ServeDialled(c.(*net.TCPConn), dialled, r.guard.Flow(guard.Tuple{Server: netip.MustParseAddrPort(server)}), func() { r.open.Add(-1) })
+			r.Serve(c.(*net.TCPConn), dialled, r.guard.Flow(guard.Tuple{Server: netip.MustParseAddrPort(server)}), func() { r.open.Add(-1) })
 		}
 	}()
 	t.Cleanup(r.awaitClosed)

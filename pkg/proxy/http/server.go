@@ -52,13 +52,8 @@ func NewServer(config Config) *Server {
 }
 
 // Serve serves a connection in the background, and calls done when it has closed it.
-func (s *Server) Serve(client *net.TCPConn, flow *guard.Flow, done func()) {
-	s.ServeDialled(client, nil, flow, done)
-}
-
-// ServeDialled is Serve with a new connection to the server, unless that is nil. The server then decides how
-// long the client may stay silent.
-func (s *Server) ServeDialled(client, server *net.TCPConn, flow *guard.Flow, done func()) {
+// server is a new connection to the server, or nil. With one, the server decides how long the client may stay silent.
+func (s *Server) Serve(client, server *net.TCPConn, flow *guard.Flow, done func()) {
 	c := s.newConn(stream.New(client), flow, done)
 	if server != nil {
 		c.dialled = stream.New(server)

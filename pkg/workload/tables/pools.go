@@ -29,7 +29,7 @@ func newPoolIndex(pools []netip.Prefix) poolIndex {
 }
 
 // PodsIn returns the pods that have an address in one of the prefixes, in the order of their keys.
-// It reads all pods unless NewWithPools was given each of the prefixes.
+// It reads all pods unless New was given each of the prefixes.
 func (t *Tables) PodsIn(txn statedb.ReadTxn, prefixes []netip.Prefix) iter.Seq[*workload.Pod] {
 	candidates := t.Pods.List(txn, t.pooled.index.Query(true))
 	if slices.ContainsFunc(prefixes, func(p netip.Prefix) bool { return !slices.Contains(t.pooled.pools, p) }) {

@@ -13,7 +13,7 @@ import (
 func TestPodsAreFoundInAndBeyondThePoolsOfTheNode(t *testing.T) {
 	own4, own6 := netip.MustParsePrefix("10.0.1.0/25"), netip.MustParsePrefix("fd00:1::/64")
 	foreign := netip.MustParsePrefix("10.0.1.128/25")
-	rows, err := NewWithPools(statedb.New(), []netip.Prefix{own4, own6})
+	rows, err := New(statedb.New(), []netip.Prefix{own4, own6})
 	require.NoError(t, err)
 
 	put := func(name string, addrs ...string) {

@@ -61,10 +61,8 @@ type Tables struct {
 
 // New registers the tables "pods", "namespaces", "nodes" and "services" in db. It
 // fails if the database has tables of these names.
-func New(db *statedb.DB) (*Tables, error) { return NewWithPools(db, nil) }
-
-// NewWithPools is New for a node that leases addresses from these prefixes. It makes PodsIn fast for them.
-func NewWithPools(db *statedb.DB, pools []netip.Prefix) (*Tables, error) {
+// PodsIn is fast for pools, the prefixes from which the node leases addresses.
+func New(db *statedb.DB, pools []netip.Prefix) (*Tables, error) {
 	pooled := newPoolIndex(pools)
 	pods, err := statedb.NewTable(db, "pods", PodByKey, pooled.index)
 	if err != nil {

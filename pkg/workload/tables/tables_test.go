@@ -11,7 +11,7 @@ import (
 )
 
 func newTables(t *testing.T) *Tables {
-	ts, err := New(statedb.New())
+	ts, err := New(statedb.New(), nil)
 	require.NoError(t, err)
 	return ts
 }
@@ -94,8 +94,8 @@ func TestSyncedOnlyAfterTheSourceSaysSo(t *testing.T) {
 
 func TestTwoSetsOfTablesInOneDatabaseAreRefused(t *testing.T) {
 	db := statedb.New()
-	_, err := New(db)
+	_, err := New(db, nil)
 	require.NoError(t, err)
-	_, err = New(db)
+	_, err = New(db, nil)
 	require.ErrorContains(t, err, "pods")
 }

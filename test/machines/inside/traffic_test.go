@@ -36,7 +36,7 @@ func (s *shop) checkTable(t *testing.T) {
 	require.NoError(t, err)
 	eventually(t, func() error {
 		results := s.Matrix(s.Sources(), s.Targets())
-		denials, err := probe.SendAcross(t.Context(), s.agents(), results, lab.ProbeOptions{Timeout: box.Scaled(answerTime)})
+		denials, err := probe.Send(t.Context(), s.agents(), results, lab.ProbeOptions{Timeout: box.Scaled(answerTime)})
 		if err != nil {
 			return err
 		}

@@ -27,7 +27,7 @@ type scene struct {
 
 func inScene(t *testing.T, play func(*testing.T, *scene)) {
 	synctest.Test(t, func(t *testing.T) {
-		rows, err := tables.New(statedb.New())
+		rows, err := tables.New(statedb.New(), nil)
 		require.NoError(t, err)
 
 		s := &scene{}

@@ -11,7 +11,7 @@ import (
 )
 
 func TestOnlyACordonedOrDeletedNodeIsLeaving(t *testing.T) {
-	rows, err := tables.New(statedb.New())
+	rows, err := tables.New(statedb.New(), nil)
 	require.NoError(t, err)
 	txn := rows.Write()
 	txn.PutNode(&workload.Node{Name: "open"})
