@@ -22,7 +22,7 @@ func TestAProbeSkipsASourcePortThatIsInUse(t *testing.T) {
 	defer servers.Wait()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	require.NoError(t, ServePorts(ctx, &servers, ns, []Port{{Proto: types.ProtoTCP, Port: 80}}))
+	require.NoError(t, ServePorts(ctx, &servers, ns, []Port{{Proto: types.ProtoTCP, Port: 80}}, nil))
 	taken, server := netip.AddrPortFrom(here, new(ports).next()), netip.AddrPortFrom(here, 80)
 	var other net.Conn
 	require.NoError(t, ns.Do(func() (err error) {

@@ -25,17 +25,17 @@ func (l *Lab) Serve(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for _, p := range l.Record.Pods {
-		if err := servePorts(ctx, &wg, p.Netns, p.Ports, l.Record.Hosts); err != nil {
+		if err := ServePorts(ctx, &wg, p.Netns, p.Ports, l.Record.Hosts); err != nil {
 			return fmt.Errorf("serving pod %s: %w", p.Key(), err)
 		}
 	}
 	for _, h := range l.Record.Hosts {
-		if err := servePorts(ctx, &wg, h.Netns, h.Ports, l.Record.Hosts); err != nil {
+		if err := ServePorts(ctx, &wg, h.Netns, h.Ports, l.Record.Hosts); err != nil {
 			return fmt.Errorf("serving host %s: %w", h.Name, err)
 		}
 	}
 	for _, n := range l.Nodes() {
-		if err := servePorts(ctx, &wg, n.Node(), l.nodePorts(), l.Record.Hosts); err != nil {
+		if err := ServePorts(ctx, &wg, n.Node(), l.nodePorts(), l.Record.Hosts); err != nil {
 			return fmt.Errorf("serving the pods in the node's network: %w", err)
 		}
 	}
@@ -62,11 +62,7 @@ func (l *Lab) nodePorts() []Port {
 
 // ServePorts opens the ports inside a namespace on all its addresses; the
 // answering goroutines end with ctx.
-func ServePorts(ctx context.Context, wg *sync.WaitGroup, ns Netns, ports []Port) error {
-	return servePorts(ctx, wg, ns, ports, nil)
-}
-
-func servePorts(ctx context.Context, wg *sync.WaitGroup, ns Netns, ports []Port, hosts []*AttachedHost) error {
+func ServePorts(ctx context.Context, wg *sync.WaitGroup, ns Netns, ports []Port, hosts []*AttachedHost) error {
 	sctp := false
 	for _, p := range ports {
 		var c io.Closer

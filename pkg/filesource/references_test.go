@@ -2,6 +2,7 @@ package filesource
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -163,8 +164,14 @@ func TestAGroupThatChangesTakesEffectInTheRepository(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.cfg.Policies = repo
-	var named map[netip.Prefix]bool
-	repo.ObservePrefixes(func(p map[netip.Prefix]bool) { named = p })
+	named := map[netip.Prefix]bool{}
+	repo.ObserveSharing(0, func(put map[netip.Prefix]bool, gone []netip.Prefix, _ map[netip.Prefix]netip.Prefix) bool {
+		for _, p := range gone {
+			delete(named, p)
+		}
+		maps.Copy(named, put)
+		return false
+	})
 	blocks := identity.IdentityMap{}
 	for id, b := range map[identity.NumericIdentity]string{2000: "203.0.113.0/24", 2001: "198.51.100.0/24"} {
 		p := netip.MustParsePrefix(b)

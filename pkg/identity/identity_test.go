@@ -96,8 +96,6 @@ func TestLayout(t *testing.T) {
 	require.Equal(t, ScopeRemoteNode, MinRemoteNodeIdentity.Scope())
 	require.Equal(t, ScopeRemoteNode, MaxRemoteNodeIdentity.Scope())
 	require.Equal(t, ScopeGlobal, MaxNumericIdentity.Scope())
-	require.EqualValues(t, 3, NumericIdentity(3<<16|5).ClusterID())
-	require.EqualValues(t, 0, NumericIdentity(1<<24|3<<16).ClusterID())
 	require.True(t, MinLocalIdentity.IsLocal())
 	require.False(t, NumericIdentity(256).IsReserved())
 	require.False(t, InvalidIdentity.IsReserved())

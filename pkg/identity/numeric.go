@@ -66,14 +66,6 @@ const (
 // Scope returns the scope bits.
 func (id NumericIdentity) Scope() Scope { return Scope(id) & ScopeMask }
 
-// ClusterID returns the cluster of a global number, 0 to 255; 0 in other scopes.
-func (id NumericIdentity) ClusterID() uint8 {
-	if id.Scope() != ScopeGlobal {
-		return 0
-	}
-	return uint8(id >> 16)
-}
-
 // IsReserved reports whether the number is below those given out to label sets
 // and not 0.
 func (id NumericIdentity) IsReserved() bool { return id > 0 && id < MinimalNumericIdentity }

@@ -267,7 +267,7 @@ func (c *IPCache) setPolicyPrefixes(want map[netip.Prefix]bool) {
 		}
 	})
 	c.mu.Unlock()
-	c.ChangePolicyPrefixes(want, append(gone, pfx("192.0.2.0/24"))) // the last is nobody's
+	c.ChangeSharedPrefixes(want, append(gone, pfx("192.0.2.0/24")), nil) // the last is nobody's
 }
 
 // usersOf are the prefixes that have an identity, as who or as where.

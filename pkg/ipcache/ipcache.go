@@ -217,14 +217,6 @@ func (c *IPCache) Renew(prefixes []netip.Prefix) {
 	}
 }
 
-// ChangePolicyPrefixes changes P, the prefixes in policies, including excepts. True means
-// that a block that matches pods uses the prefix. No prefix may be in both put and gone.
-func (c *IPCache) ChangePolicyPrefixes(put map[netip.Prefix]bool, gone []netip.Prefix) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.changePrefixes(put, gone)
-}
-
 // changePrefixes needs c.mu.
 func (c *IPCache) changePrefixes(put map[netip.Prefix]bool, gone []netip.Prefix) {
 	for _, p := range gone {

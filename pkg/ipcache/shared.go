@@ -6,8 +6,9 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 )
 
-// ChangeSharedPrefixes is ChangePolicyPrefixes for a node on which prefixes share identities. leaders has the leader of
-// each such prefix, and must not be changed afterwards. The worker sees both changes at once.
+// ChangeSharedPrefixes changes P, the prefixes in policies, including excepts. True means that a block that matches
+// pods uses the prefix. No prefix may be in both put and gone. leaders has the leader of each prefix that shares an
+// identity, and must not be changed afterwards. The worker sees both changes at once.
 func (c *IPCache) ChangeSharedPrefixes(put map[netip.Prefix]bool, gone []netip.Prefix, leaders map[netip.Prefix]netip.Prefix) (haveMoved bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -43,9 +43,6 @@ func NewSource(r ring, l *Losses, publish func(Event), logger *slog.Logger) *Sou
 	return &Source{ring: r, losses: l, publish: publish, logger: logger}
 }
 
-// Malformed is the number of records that could not be decoded.
-func (s *Source) Malformed() uint64 { return s.malformed.Load() }
-
 // Unknown is the number of records of an unknown type. They do not count as malformed.
 func (s *Source) Unknown() uint64 { return s.unknown.Load() }
 

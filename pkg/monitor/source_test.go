@@ -44,8 +44,8 @@ func TestTheSourceDecodesAndPassesOverRubbish(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Errorf("the end of the context is no failure: %v", err)
 	}
-	if s.Malformed() != 1 {
-		t.Errorf("%d malformed records, want 1", s.Malformed())
+	if s.malformed.Load() != 1 {
+		t.Errorf("%d malformed records, want 1", s.malformed.Load())
 	}
 }
 
@@ -64,7 +64,7 @@ func TestTrap4NoRecordOfAnotherVersionIsMalformed(t *testing.T) {
 		got[i].Version = 0
 	}
 	require.Equal(t, slices.Repeat(got[:knownTypes], versions), got)
-	require.Zero(t, s.Malformed())
+	require.Zero(t, s.malformed.Load())
 	require.EqualValues(t, versions*(256-knownTypes), s.Unknown())
 	require.Equal(t, 1, strings.Count(log.String(), "different versions"))
 }

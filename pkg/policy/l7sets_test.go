@@ -67,7 +67,8 @@ func (p *proxy) outcome(v types.Verdict, ids [2]types.L7SetID) []string {
 		return []string{"deny"}
 	}
 	return passing(func(method, path string) bool {
-		return l7.MatchHTTP(l7.Request{Method: method, Target: path}, a, b).Allowed
+		d, _ := l7.Receive(method, path, "", nil).Match(a, b)
+		return d.Allowed
 	},
 		func(name string) bool { return l7.MatchDNS(name, a, b).Allowed },
 		func(name string, encrypted bool) bool {

@@ -50,7 +50,7 @@ func newCluster(policies, endpoints int) (*cluster, error) {
 		return nil, err
 	}
 	c := &cluster{repo: repo}
-	repo.ObservePrefixes(func(map[netip.Prefix]bool) {})
+	repo.ObserveSharing(0, func(map[netip.Prefix]bool, []netip.Prefix, map[netip.Prefix]netip.Prefix) bool { return false })
 	for i := range policies {
 		peer := pods(fmt.Sprintf("ns%d", i/2), fmt.Sprintf("app%d", i))
 		res := types.Resource{Kind: "NetworkPolicy", Namespace: "here", Name: fmt.Sprint(i)}

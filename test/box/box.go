@@ -183,7 +183,7 @@ func (b *Box) Add(p lab.Pod) *lab.AttachedPod {
 // Serve answers on ports inside a namespace until the test ends.
 func (b *Box) Serve(ns lab.Netns, ports ...lab.Port) {
 	b.t.Helper()
-	if err := lab.ServePorts(b.ctx, &b.serve, ns, ports); err != nil {
+	if err := lab.ServePorts(b.ctx, &b.serve, ns, ports, nil); err != nil {
 		b.t.Fatal(err)
 	}
 }

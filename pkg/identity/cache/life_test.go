@@ -284,9 +284,9 @@ func (n *node) do(t require.TestingT, s step) {
 	case "lose":
 		n.ips.RemoveMetadata(address(s.Far), "far")
 	case "name", "name for pods":
-		n.ips.ChangePolicyPrefixes(map[netip.Prefix]bool{prefix: s.Does != "name"}, nil)
+		n.ips.ChangeSharedPrefixes(map[netip.Prefix]bool{prefix: s.Does != "name"}, nil, nil)
 	case "unname":
-		n.ips.ChangePolicyPrefixes(nil, []netip.Prefix{prefix})
+		n.ips.ChangeSharedPrefixes(nil, []netip.Prefix{prefix}, nil)
 	case "fail":
 		n.mu.Lock()
 		n.faults = s.Count

@@ -367,14 +367,12 @@ func DiffLines(d simulate.Difference) (lines []string) {
 	return lines
 }
 
-// Limits in bytes. GitHub refuses a comment of more than 65,536 characters.
-const (
-	maxSection = 2500
-	maxDetails = 20_000
-)
+// maxSection is a limit in bytes. GitHub refuses a comment of more than 65,536 characters.
+const maxSection = 2500
 
 // summary writes the first items of each section.
-func summary(b *bufio.Writer, d simulate.Difference, most int) {
+func summary(b *bufio.Writer, d simulate.Difference) {
+	const most = 5
 	fmt.Fprintf(b, "### Network policy: %s\n", DiffHeadline(d))
 	for _, s := range markdownStyle.sections(d) {
 		fmt.Fprintf(b, "\n**%s**\n\n", s.title)
@@ -389,35 +387,9 @@ func summary(b *bufio.Writer, d simulate.Difference, most int) {
 	}
 }
 
-// DiffSummary is like DiffMarkdown, but leaves out the folded part.
+// DiffSummary writes the part of a pull request's comment that has a heading of level 3 and the first changes of each kind.
 func DiffSummary(w io.Writer, d simulate.Difference) error {
 	b := bufio.NewWriter(w)
-	summary(b, d, 5)
-	return b.Flush()
-}
-
-// DiffMarkdown writes a comment for a pull request: a heading of level 3, the summary, and
-// the rules in a folded part. It is shorter than 45,000 bytes and says what it leaves out.
-func DiffMarkdown(w io.Writer, d simulate.Difference) error {
-	b, sections := bufio.NewWriter(w), markdownStyle.sections(d)
-	summary(b, d, 10)
-	var details strings.Builder
-	omitted := 0
-	for _, s := range sections {
-		for _, it := range s.items {
-			text := "- " + strings.Join(append([]string{it.text}, it.linesBelow(true)...), "\n  - ") + "\n"
-			if omitted > 0 || details.Len()+len(text) > maxDetails {
-				omitted++
-			} else {
-				details.WriteString(text)
-			}
-		}
-	}
-	if omitted > 0 {
-		fmt.Fprintf(&details, "- and %d more; `weir policy diff` lists all\n", omitted)
-	}
-	if details.Len() > 0 {
-		fmt.Fprintf(b, "\n<details><summary>The changes with their rules</summary>\n\n%s\n</details>\n", &details)
-	}
+	summary(b, d)
 	return b.Flush()
 }

@@ -2,7 +2,7 @@
 //
 // # What
 //
-// Text, Lab, CSV, Markdown, Dot, SVG and HTML write tables. DiffText and DiffMarkdown write
+// Text, Lab, CSV, Markdown, Dot, SVG and HTML write tables. DiffText and DiffSummary write
 // a difference with its summary, in which the most dangerous changes come first.
 //
 // Connections that change in the same way share a line, which is followed by the rules of the end whose verdict

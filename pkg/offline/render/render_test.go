@@ -100,9 +100,9 @@ func TestTheSummaryBeginsWithTheMostDangerousAndFitsAComment(t *testing.T) {
 	for i := range 200 {
 		d.Changes = append(d.Changes, simulate.Change{Risk: simulate.Risk(3 - i%4), From: names, To: names, Old: simulate.Outcome{Rules: names}})
 	}
-	comment := written(t, DiffMarkdown, d)
+	comment := written(t, DiffSummary, d)
 	require.Less(t, len(comment), 45_000)
-	require.Contains(t, comment, "more; `weir policy diff` lists all")
+	require.Contains(t, comment, " more\n")
 	for _, text := range []string{comment, written(t, DiffText, d)} {
 		require.Equal(t, []string{"**Newly allowed from outside**", "**No longer isolated**", "**Newly allowed to outside**", "**Without verdicts**",
 			"**Newly allowed inside the cluster**", "**Newly denied**", "**Changed backends**", "**Newly isolated**", "**Added or removed**"},

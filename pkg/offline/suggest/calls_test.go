@@ -13,6 +13,7 @@ import (
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/inventory"
+	"github.com/weirnet/weir/internal/offline/staged"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/offline/suggest"
@@ -99,8 +100,9 @@ func cut(t *testing.T, r suggest.Result, calls ...call) []string {
 	connections := traffic.Join(recordOf(true, calls...).Rows())
 	require.NotEmpty(t, connections)
 
-	lines, err := suggest.Unallowed(connections, r.Objects)
+	unallowed, err := staged.Unallowed(connections, r.Objects, nil)
 	require.NoError(t, err)
+	lines := unallowed.Sentences()
 	require.NotContains(t, fmt.Sprint(lines), "may not be allowed")
 	return lines
 }

@@ -8,10 +8,13 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/offline/inventory"
+	"github.com/weirnet/weir/internal/offline/staged"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/offline/replay"
 	"github.com/weirnet/weir/pkg/offline/simulate"
@@ -48,8 +51,9 @@ func TestTheNextRunInstanceVersionOrPortIsAllowed(t *testing.T) {
 		assert.Empty(t, r.Warnings, name)
 		assert.NotRegexp(t, `name: suggested-\d`, yamlOf(t, r))
 
-		lines, err := suggest.Unallowed(connectionsIn(t, name+"-next"), r.Objects)
+		unallowed, err := staged.Unallowed(connectionsIn(t, name+"-next"), r.Objects, nil)
 		require.NoError(t, err)
+		lines := unallowed.Sentences()
 		assert.Empty(t, lines, name)
 	}
 }
@@ -61,12 +65,18 @@ func TestARemedyHoldsAfterASwitchoverAndIsolatesNoOtherPod(t *testing.T) {
 	e := gen.Event{Type: gen.EventDrop, Proto: "TCP", Source: app("shop/orders"), Destination: instance("pg-1", "primary")}
 	e.Destination.Port = 5432
 
-	egress, err := suggest.Allow(e, types.Egress, true)
+	egress, err := suggest.AllowBeside(e, types.Egress, nil)
 	require.NoError(t, err)
+	isolation, err := k8s.NewObject(&networkingv1.NetworkPolicy{
+		ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "isolate"},
+		Spec:       networkingv1.NetworkPolicySpec{PolicyTypes: []networkingv1.PolicyType{networkingv1.PolicyTypeEgress}},
+	})
+	require.NoError(t, err)
+	egress.Objects = append(egress.Objects, isolation)
 	assert.Empty(t, cut(t, egress, call{from: e.Source, to: instance("pg-2", "replica"), port: 5432}))
 	assert.NotEmpty(t, cut(t, egress, call{from: e.Source, to: app("data/other"), port: 5432}))
 
-	ingress, err := suggest.Allow(e, types.Ingress, true)
+	ingress, err := suggest.AllowBeside(e, types.Ingress, nil)
 	require.NoError(t, err)
 	assert.False(t, translate(t, ingress.Objects)[0].IsolatesIngress)
 }

@@ -23,7 +23,7 @@ func FuzzExpression(f *testing.F) {
 			return
 		}
 		compile(t, types.ParserHTTP, types.L7Rule{HTTP: []types.HTTPMatch{{Method: expr, Host: expr}}})
-		allowed := MatchHTTP(r, compile(t, types.ParserHTTP, types.L7Rule{HTTP: []types.HTTPMatch{{Path: expr}}})).Allowed
+		allowed := matchOneForm(r, compile(t, types.ParserHTTP, types.L7Rule{HTTP: []types.HTTPMatch{{Path: expr}}})).Allowed
 		model := regexp.MustCompile(expr)
 		model.Longest()
 		if allowed || !strings.ContainsAny(r.Target, "?;") {

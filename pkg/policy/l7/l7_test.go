@@ -87,7 +87,7 @@ func TestHTTPMatches(t *testing.T) {
 	} {
 		r, err := NewRequest("GET", c.target, "API.test:80", textproto.MIMEHeader{"X-One": {"a"}, "X-Two": {"a", "b"}})
 		require.NoError(t, err)
-		require.Equal(t, c.want, MatchHTTP(r, compile(t, types.ParserHTTP, types.L7Rule{ID: 1, HTTP: []m{c.match}})).Allowed, "%s: %s", c.match, c.target)
+		require.Equal(t, c.want, matchOneForm(r, compile(t, types.ParserHTTP, types.L7Rule{ID: 1, HTTP: []m{c.match}})).Allowed, "%s: %s", c.match, c.target)
 	}
 }
 
@@ -95,7 +95,7 @@ func TestActionsComeOnceFromEveryRuleThatAllows(t *testing.T) {
 	add := []types.HeaderMatch{{Name: "A", Value: "1", Mismatch: types.MismatchAdd}}
 	s := compile(t, types.ParserHTTP, types.L7Rule{ID: 1, Everything: true}, types.L7Rule{ID: 2, HTTP: []types.HTTPMatch{
 		{Headers: add}, {Method: "PUT", Headers: []types.HeaderMatch{{Name: "B", Mismatch: types.MismatchLog}}}}})
-	require.Equal(t, Decision{Allowed: true, Rule: 1, Mismatches: add}, MatchHTTP(Request{Method: "GET", Target: "/"}, s, s))
+	require.Equal(t, Decision{Allowed: true, Rule: 1, Mismatches: add}, matchOneForm(Request{Method: "GET", Target: "/"}, s, s))
 }
 
 func TestSetsAreJoinedUnlessTheirParsersDiffer(t *testing.T) {
@@ -135,4 +135,9 @@ func BenchmarkCheckExpression(b *testing.B) {
 	for b.Loop() {
 		require.NoError(b, CheckExpression("/users/[^/]+/orders/[^/]+"))
 	}
+}
+
+// matchOneForm judges a request as it is written, without its other readings.
+func matchOneForm(r Request, sets ...*Set) Decision {
+	return matchHTTP(r, sets, func(*httpMatch) bool { return true })
 }

@@ -64,13 +64,8 @@ func MatchDNS(name string, sets ...*Set) (d Decision) {
 	return d
 }
 
-// MatchHTTP judges a request by the sets of one direction; nil sets are skipped.
-// It judges only this form of the request; see Received for one that is forwarded as it is.
-func MatchHTTP(req Request, sets ...*Set) Decision {
-	return matchHTTP(req, sets, func(*httpMatch) bool { return true })
-}
-
-// matchHTTP leaves out the elements of rules that are not eligible.
+// matchHTTP judges one form of a request by the sets of one direction; nil sets are skipped.
+// It leaves out the elements of rules that are not eligible.
 func matchHTTP(req Request, sets []*Set, eligible func(*httpMatch) bool) (d Decision) {
 	eachRule(sets, types.ParserHTTP, func(r *rule) {
 		if r.Everything {

@@ -139,32 +139,11 @@ func (r *Repository) ObserveObjects(f func(old, now []*types.Policy, revision ui
 	r.objects = append(r.objects, f)
 }
 
-// ObservePrefixes sets a function that gets all prefixes in policies, now and after every
-// change; true means that a block that matches pods uses the prefix.
-func (r *Repository) ObservePrefixes(f func(map[netip.Prefix]bool)) {
-	all := map[netip.Prefix]bool{}
-	r.ObservePrefixChanges(func(put map[netip.Prefix]bool, gone []netip.Prefix) {
-		for _, p := range gone {
-			delete(all, p)
-		}
-		maps.Copy(all, put)
-		f(maps.Clone(all))
-	})
-}
-
-// ObservePrefixChanges is like ObservePrefixes, for an observer that remembers the
-// prefixes: it gets all of them now, and later only the changes.
-func (r *Repository) ObservePrefixChanges(f func(put map[netip.Prefix]bool, gone []netip.Prefix)) {
-	r.ObserveSharing(0, func(put map[netip.Prefix]bool, gone []netip.Prefix, _ map[netip.Prefix]netip.Prefix) bool {
-		f(put, gone)
-		return false
-	})
-}
-
 // SharingObserver gets the changes of the prefixes, and the result of policy.Names.Leaders. It reports whether a leader has changed.
 type SharingObserver func(put map[netip.Prefix]bool, gone []netip.Prefix, leaders map[netip.Prefix]netip.Prefix) (haveMoved bool)
 
-// ObserveSharing is ObservePrefixChanges for an observer that lets prefixes share identities, once there are so many; 0: never.
+// ObserveSharing sets an observer that gets all prefixes in policies at once, and later only the changes; true means that a
+// block that matches pods uses the prefix. Prefixes share identities once there are so many; 0: never.
 func (r *Repository) ObserveSharing(from int, f SharingObserver) {
 	r.changing.Lock()
 	defer r.changing.Unlock()

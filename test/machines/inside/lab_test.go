@@ -107,7 +107,7 @@ func shopHosts(t *testing.T) (hosts []lab.Host) {
 func serveEcho(t *testing.T, ns lab.Netns, port uint16) {
 	var servers sync.WaitGroup
 	t.Cleanup(servers.Wait)
-	require.NoError(t, lab.ServePorts(t.Context(), &servers, ns, []lab.Port{{Proto: types.ProtoTCP, Port: port}, {Proto: types.ProtoUDP, Port: port}}))
+	require.NoError(t, lab.ServePorts(t.Context(), &servers, ns, []lab.Port{{Proto: types.ProtoTCP, Port: port}, {Proto: types.ProtoUDP, Port: port}}, nil))
 }
 
 // end finds a pod, an outside host or a node by its name.
