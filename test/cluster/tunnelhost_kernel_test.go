@@ -57,7 +57,7 @@ func (p tunnelPair) inputPolicyDrops(t *testing.T) {
 func (p tunnelPair) lockedInputDrops(t *testing.T) {
 	const warning = "no packet has arrived through the tunnel"
 	restart(t, p.n2, "--accept-forward")
-	asOwner := testutils.LockedTable(t, p.n2.Node().Path(), "inet locked",
+	asOwner := testutils.LockedTable(t, string(p.n2.Node()), "inet locked",
 		"chain in { type filter hook input priority 0; policy drop; ct state established accept; meta l4proto icmpv6 accept; }")
 	awaitWarning(t, p.n2, warning)
 	require.Contains(t, warnings(t, p.n2), "another program owns its table")
