@@ -8,5 +8,5 @@ const AuditKey = "Audit"
 func NamespaceKey(kind, namespace string) string { return kind + "/" + namespace }
 
 // LookupHint ends the rule of a disruption whose verdict may depend on a DNS name. Agents list open connections by
-// address, so the CLI judges these again with the names of the history. CLIs up to 0.5.0 search for the text, so it stays.
+// address, so the CLI judges these again with the names of the history.
 const LookupHint = "toFQDNs counts only after a lookup through the proxy, so set chained-audit-proxy and restart the pod first"

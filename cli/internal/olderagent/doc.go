@@ -1,5 +1,3 @@
-// Package olderagent reads from the sentences of agents up to 0.5.0 what later agents send as fields, so that the rest
-// of the CLI needs only the fields.
-//
-// The wordings here are those of the releases. They must not follow a change of today's messages.
+// Package olderagent reads the outline of an explanation from its text, so that the rest of the CLI needs only the fields.
+// An explanation has an outline of its own only if it was asked for with the parameter each.
 package olderagent

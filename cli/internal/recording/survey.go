@@ -10,7 +10,6 @@ import (
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/internal/livecluster"
-	"github.com/weirnet/weir/cli/internal/olderagent"
 	"github.com/weirnet/weir/internal/offline/staged"
 	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/client"
@@ -58,7 +57,6 @@ func (c Check) surveyAgent(ctx context.Context, agent *client.Client) survey {
 	if err != nil && v1.CodeOf(err) != v1.CodeInvalid {
 		return survey{config: &config, unasked: err}
 	}
-	olderagent.MarkLookups(open)
 
 	s := survey{config: &config, chained: err == nil}
 	s.open = slices.DeleteFunc(open, func(d gen.Disruption) bool {
