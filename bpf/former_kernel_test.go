@@ -40,7 +40,7 @@ func flowsOfAFormerTable(t *testing.T, four, six string) {
 		defer former.Close()
 		show := func() {
 			n.put(name, uint32(0), former)
-			time.Sleep(ctmap.UntilNoticed)
+			time.Sleep(100 * time.Millisecond) // the fast path looks once in a tick, which lasts at most 10 ms
 		}
 		hide := func() { check(t, n.coll.Maps[name].Delete(uint32(0))) }
 		question := between(a, a.addr(f), b.addr(f)).tcp(40000, 80, "S")

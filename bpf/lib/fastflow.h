@@ -12,7 +12,7 @@
 READING without_former[2];
 
 /* Returns the time, or 0 while there is a former table of flows, which the fast path knows
- * nothing of. It looks for that table once in a tick; ctmap.ToLayout1 waits that long. */
+ * nothing of. It looks for that table once in a tick. */
 static __always_inline __u32 fast_seconds(const __u8 family)
 {
 	__u64 reading = without_former[family == FAMILY_V6];

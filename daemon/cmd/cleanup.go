@@ -16,7 +16,6 @@ import (
 	"github.com/weirnet/weir/internal/mesh/peers"
 	"github.com/weirnet/weir/internal/service/announce"
 	"github.com/weirnet/weir/internal/service/udpredirect"
-	"github.com/weirnet/weir/internal/stored/downgrade"
 	"github.com/weirnet/weir/pkg/api"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/link"
@@ -108,10 +107,13 @@ func removeDir(dir string) error {
 	return err
 }
 
+// downgradeBackupDir has the copy of the policies that "convert --to 1" of a release up to 0.7.0 has left.
+const downgradeBackupDir = "policies.before-downgrade"
+
 // durable lists the files that agents keep in the data directory. Other files there are
 // not removed: the directory may have been given by mistake.
 func (c *Config) durable() []string {
-	names := append(lastgood.Folders(), endpoint.SettingsDir, k8s.Dir, sharing.UsedDir, downgrade.BackupDir, encryption.Dir)
+	names := append(lastgood.Folders(), endpoint.SettingsDir, k8s.Dir, sharing.UsedDir, downgradeBackupDir, encryption.Dir)
 	var found []string
 	for _, name := range []string{cache.FileName, settings.FileName, hostpolicy.FileName, "host-policy-boot.json", peers.FileName, ipam.HistoryFileName, historystore.FileName, owndrops.FileName} {
 		files, _ := filepath.Glob(filepath.Join(c.DataDir, name+"*")) // also damaged ones that were set aside

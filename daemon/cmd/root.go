@@ -114,18 +114,16 @@ func commands(out, errOut io.Writer, fail func(code int, err error)) *cobra.Comm
 		&cobra.Command{Use: "convert", Short: "prepare the node for an older version", DisableFlagParsing: true,
 			Run: func(cmd *cobra.Command, args []string) {
 				to, args := takeFlag(args, "--to")
-				layout, err := layoutOf(to)
+				err := checkTargetLayout(to)
 				if err != nil && !slices.Contains(args, "--help") && !slices.Contains(args, "-h") {
 					fail(2, err)
 					return
 				}
-				withConfig(func(c *Config) error { return convert(c, layout, out, errOut) })(cmd, args)
+				withConfig(func(c *Config) error { return convert(c, out, errOut) })(cmd, args)
 			},
-			Long: "convert --to LAYOUT prepares the node for an older version of weir-agent: it gives the kernel's maps the layout that the older\n" +
-				"version knows, and writes the identity numbers so that it can read them. Stop the agent first, run this with the agent's flags,\n" +
-				"and start the older version. Traffic goes on meanwhile. If convert is interrupted, run it again before that start.\n" +
-				"With --to 1 it also moves the policies of the API to state-dir. If the first release would not enforce all that is in force,\n" +
-				"it changes nothing and lists what to change. " + layoutsHelp()},
+			Long: "convert --to 3 prepares the node for an older version of weir-agent: it writes the identity numbers so that that version can\n" +
+				"read them. 3 is the layout of the kernel's maps in all releases since 0.2.0. Stop the agent first, run this with the agent's flags,\n" +
+				"and start the older version. Traffic goes on meanwhile. If convert is interrupted, run it again before that start."},
 		&cobra.Command{Use: "hive", Short: "print the modules and the steps of the start", Run: func(*cobra.Command, []string) {
 			if err := startup.Print(out, (&Config{}).modules(bpf.Root{}, "")); err != nil {
 				fail(1, err)

@@ -3,6 +3,7 @@ package cluster
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -30,7 +31,6 @@ import (
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/bpf"
-	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/datapath/tunnel"
 	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/maps/metricsmap"
@@ -471,11 +471,25 @@ func detachFirst(index int) error {
 	return link.RawDetachProgram(link.RawDetachProgramOptions{Target: index, Program: first, Attach: ebpf.AttachTCXIngress})
 }
 
+// removeFastPath unpins the programs of the fast path, and takes them out of the program arrays.
+func removeFastPath(t *testing.T, root bpf.Root) {
+	const slotOfFast4, slotOfFast6 = uint32(2), uint32(3)
+	pins, err := filepath.Glob(filepath.Join(root.Shapes(), "*", "fast[46]"))
+	require.NoError(t, err)
+	require.NotEmpty(t, pins)
+	for _, pin := range pins {
+		calls, err := ebpf.LoadPinnedMap(filepath.Join(filepath.Dir(pin), "calls"), nil)
+		require.NoError(t, err)
+		slot := map[string]uint32{"fast4": slotOfFast4, "fast6": slotOfFast6}[filepath.Base(pin)]
+		require.NoError(t, errors.Join(os.Remove(pin), calls.Delete(slot), calls.Close()))
+	}
+}
+
 // Without the fast path, only the programs of the device still use the map.
 func (p tunnelPair) pinIsRecovered(t *testing.T) {
 	root := bpf.Root{Path: p.n1.Record.BPFRoot}
 	require.NoError(t, p.n1.KillAgent())
-	require.NoError(t, loader.RemoveFastPath(root))
+	removeFastPath(t, root)
 	require.NoError(t, os.Remove(root.Map(nodemap.TunnelsName)))
 	require.NoError(t, p.n1.StartReady(box.WaitReady))
 	require.Contains(t, p.n1.LogTail(1000), "maps="+nodemap.TunnelsName)

@@ -7,28 +7,18 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 )
 
-// From the binaries of each release to those of now, down and up again, under traffic that
+// From the binaries of the last release to those of now, down and up again, under traffic that
 // only policies of the API restrict; then back to nothing by the clean-up.
 func TestUpgradeFromTheFormerVersionLosesAndOpensNothing(t *testing.T) {
 	env := testutils.Kernel(t)
 	releases := box.Releases(t)
-	if !testmode.Long() {
-		releases = releases[len(releases)-1:]
-	}
-	for _, release := range releases {
-		t.Run(release, func(t *testing.T) { upgradeFrom(t, env, release) })
-	}
-}
-
-func upgradeFrom(t *testing.T, env *testutils.Env, release string) {
+	release := releases[len(releases)-1]
 	b, web, client, stranger := twentyOf(t, env.BPFRoot, box.FormerBinaries(t, release))
 	layout, err := pinned.PinnedLayout(bpf.Root{Path: b.Record.BPFRoot})
 	require.NoError(t, err)
@@ -38,11 +28,7 @@ func upgradeFrom(t *testing.T, env *testutils.Env, release string) {
 	awaitPolicies(t, b, "client-ingress", "web", "web-egress")
 	tr := startTraffic(t, b, web, client, stranger)
 	expect(t, b, "under the former version", web, client, stranger)
-	// Identities of the first release get other numbers, because every namespace's name is a label now (N05).
-	former, identities := factsOf(t, b, func(gen.Endpoint) uint32 { return 0 }), ""
-	if !isFirstRelease(release) {
-		identities = facts(t, b)
-	}
+	former := facts(t, b)
 	if err := b.KillAgent(); err != nil {
 		t.Fatal(err)
 	}
@@ -51,13 +37,8 @@ func upgradeFrom(t *testing.T, env *testutils.Env, release string) {
 		restart(t, b)
 		b.Eventually("all endpoints ready", allReady(t, b, 20))
 		expect(t, b, "after the upgrade", web, client, stranger)
-		if now := factsOf(t, b, func(gen.Endpoint) uint32 { return 0 }); now != former {
+		if now := facts(t, b); now != former {
 			t.Errorf("before\n%safter\n%s", former, now)
-		}
-		if now := facts(t, b); identities != "" && now != identities {
-			t.Errorf("after the upgrade\n%safter one more start\n%s", identities, now)
-		} else {
-			identities = now
 		}
 		if err := b.StopAgent(); err != nil {
 			t.Fatal(err)

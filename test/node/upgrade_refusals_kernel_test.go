@@ -3,7 +3,6 @@ package node
 import (
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -20,7 +19,7 @@ func TestASecondAgentIsRefusedTheDataDirectory(t *testing.T) {
 	args := b.Record.AgentArgs
 	defer func() { b.Record.AgentArgs = args }()
 	b.Record.AgentArgs = []string{"--data-dir", data, "--run-dir", filepath.Join(b.Dir(), "other"), "--bpf-root", otherRoot}
-	for _, command := range [][]string{nil, {"convert", "--to", "1"}, {"cleanup"}} {
+	for _, command := range [][]string{nil, {"convert", "--to", "3"}, {"cleanup"}} {
 		code, out := runAgentCommand(t, b, command...)
 		require.Equal(t, 1, code, out)
 		require.Regexp(t, "data directory "+data+" is in use by another agent .* another --data-dir", out)
@@ -34,7 +33,7 @@ func TestANewerFileStopsAllCommandsAndOpensNothing(t *testing.T) {
 	file := filepath.Join(b.Dir(), "data", "sources", "index.json")
 	require.NoError(t, os.WriteFile(file, []byte(`{"version":2}`), 0o600))
 	before := storedState(t, b)
-	for _, command := range [][]string{nil, {"convert", "--to", "2"}, {"cleanup"}, {"preflight"}} {
+	for _, command := range [][]string{nil, {"convert", "--to", "3"}, {"cleanup"}, {"preflight"}} {
 		code, out := runAgentCommand(t, b, command...)
 		require.Equal(t, 1, code, out)
 		require.Contains(t, out, file)
@@ -43,16 +42,4 @@ func TestANewerFileStopsAllCommandsAndOpensNothing(t *testing.T) {
 	expect(t, b, "after the refusals", web, client, stranger)
 	require.NoError(t, os.Remove(file))
 	restart(t, b)
-}
-
-func TestADowngradeNamesTheSettingsThatTheFirstReleaseLacks(t *testing.T) {
-	b := box.Start(t, box.Options{BPFRoot: testutils.Kernel(t).BPFRoot})
-	require.NoError(t, b.StopAgent())
-	args, before := b.Record.AgentArgs, storedState(t, b)
-	defer func() { b.Record.AgentArgs = args }()
-	b.Record.AgentArgs = slices.Concat(args, []string{"--socket-lb", "--service-cidrs=10.96.0.0/16", "--routing=native", "--identity-store=etcd", "--etcd-endpoints=unix:///none"})
-	code, out := runAgentCommand(t, b, "convert", "--to", "1")
-	require.Equal(t, 1, code, out)
-	require.Regexp(t, `(?s)--socket-lb=false.*--routing=off.*--identity-store=local`, out)
-	require.Equal(t, before, storedState(t, b))
 }

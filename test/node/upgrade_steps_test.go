@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -22,7 +21,7 @@ import (
 	"github.com/weirnet/weir/test/box"
 )
 
-// httpRule is a policy that the first release does not understand.
+// httpRule is a policy that needs the proxy.
 const httpRule = `{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: http, namespace: x},
   spec: {endpointSelector: {matchLabels: {pod: more-0}}, ingress: [{toPorts: [{ports: [{port: "80", protocol: TCP}], rules: {http: [{method: GET}, {method: PUT}]}}]}]}}`
 
@@ -62,16 +61,6 @@ func downgradeAndReturn(t *testing.T, b *box.Box, release string, layout int, we
 		awaitPolicies(t, b, policies...)
 	}
 	awaitPolicies(t, b, policies...)
-	if isFirstRelease(release) {
-		require.NoError(t, b.StopAgent())
-		before := storedState(t, b)
-		code, out := convert()
-		require.Equal(t, 1, code, out)
-		require.Contains(t, out, "CiliumNetworkPolicy/x/http")
-		require.Equal(t, before, storedState(t, b), "a refusal changes nothing")
-		start(current)
-		deletePolicy("CiliumNetworkPolicy", "http")
-	}
 	awaitTCX(t, b)
 	numbers := facts(t, b)
 	require.NoError(t, b.StopAgent())
@@ -82,19 +71,13 @@ func downgradeAndReturn(t *testing.T, b *box.Box, release string, layout int, we
 	start(filepath.Join(box.FormerBinaries(t, release), "weir-agent"))
 	awaitPolicies(t, b, policies...)
 	requireNothingSetAside(t, b)
-	if !isFirstRelease(release) {
-		require.Equal(t, numbers, facts(t, b))
-	}
+	require.Equal(t, numbers, facts(t, b))
 	expect(t, b, "after the downgrade", web, client, stranger)
 	requireOpen("after the downgrade", 81, 82)
 	applyPolicy(t, b, openWebPort("changed", 83))
 	deletePolicy("NetworkPolicy", "deleted")
 	requireOpen("after changes under the release", 83)
-	if isFirstRelease(release) {
-		checkDenied(t, tr, "over the downgrade")
-	} else {
-		checkAndCount(t, tr, "over the downgrade")
-	}
+	checkAndCount(t, tr, "over the downgrade")
 
 	tr = startTraffic(t, b, web, client, stranger)
 	require.NoError(t, b.StopAgent())
@@ -183,20 +166,6 @@ func checkAndCount(t *testing.T, tr *traffic, when string) {
 	t.Logf("%s: %d allowed datagrams", when, tr.arrive[0].count.Load()+tr.arrive[1].count.Load())
 }
 
-// checkDenied ends the traffic, of which nothing denied may arrive.
-func checkDenied(t *testing.T, tr *traffic, when string) {
-	t.Helper()
-	for i := range tr.denied {
-		allowed, denied := tr.allowed[i](), tr.denied[i]()
-		_, broken := tr.flows[i]()
-		tr.arrive[i].settle()
-		t.Logf("%s: %d of %d allowed datagrams arrived; error of the connection: %v", when, tr.arrive[i].close(), allowed, broken)
-		if arrived := tr.never[i].close(); denied == 0 || arrived != 0 {
-			t.Errorf("%s: %d of %d denied datagrams arrived", when, arrived, denied)
-		}
-	}
-}
-
 // refusesNewer starts an agent over a file of a newer version, and then puts the present file back.
 func (w *town) refusesNewer(file string) {
 	const newer = `{"version":2,"of-the-future":[1]}`
@@ -213,5 +182,3 @@ func (w *town) refusesNewer(file string) {
 		require.NoError(w.t, os.WriteFile(file, present, 0o600))
 	}
 }
-
-func isFirstRelease(commit string) bool { return strings.HasPrefix(commit, box.FirstVersion) }

@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/version"
 	"github.com/weirnet/weir/test/box"
@@ -20,10 +19,7 @@ import (
 // TestThePackage follows the command blocks of docs/operations.md.
 func TestThePackage(t *testing.T) {
 	releases := box.Releases(t)
-	commit, layout := releases[len(releases)-1], "3"
-	if testmode.Long() {
-		commit, layout = box.LastLayout2, "2"
-	}
+	commit := releases[len(releases)-1]
 	former := box.FormerBinaries(t, commit) // before the network is gone: Go may need to fetch modules
 	manual := t.TempDir()
 	inTree(t, `go run ./test/docs/manual "$0"; install/tool.sh nfpm`, manual)
@@ -55,7 +51,7 @@ func TestThePackage(t *testing.T) {
 		vault, check := m.traffic()
 		m.sh(upgrade)
 		require.Equal(t, "/usr/bin/weir-agent", m.sh("readlink /proc/$("+agent+")/exe"))
-		m.sh(`systemctl stop weir-agent; weir-agent convert --to ` + layout + ` --config /etc/weir/weir.yaml
+		m.sh(`systemctl stop weir-agent; weir-agent convert --to 3 --config /etc/weir/weir.yaml
 			dpkg -i former.deb; systemctl start weir-agent; weir status --wait 2m`)
 		m.sh(upgrade)
 		for _, dir := range []string{"/run/weir/state", "/var/lib/weir"} {

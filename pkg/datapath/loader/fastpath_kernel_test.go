@@ -43,20 +43,3 @@ func TestAnArrayThatOnlyItsOwnBodiesUseIsReleased(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 1, released)
 }
-
-func TestRemoveFastPathLeavesTheFullPath(t *testing.T) {
-	root := bpf.Root{Path: testutils.Kernel(t).BPFRoot}
-	require.NoError(t, RemoveFastPath(root), "without shapes")
-	dir := pinLoop(t, root)
-	_, before, err := pinnedArray(dir)
-	require.NoError(t, err)
-	for range 2 {
-		require.NoError(t, RemoveFastPath(root))
-		_, bodies, err := pinnedArray(dir)
-		require.NoError(t, err)
-		require.Equal(t, before[:2], bodies)
-		pins, err := os.ReadDir(dir)
-		require.NoError(t, err)
-		require.Len(t, pins, 3)
-	}
-}

@@ -7,9 +7,6 @@ import (
 	"strconv"
 
 	"github.com/weirnet/weir/pkg/bpf"
-	"github.com/weirnet/weir/pkg/maps/ctmap"
-	"github.com/weirnet/weir/pkg/maps/lxcmap"
-	"github.com/weirnet/weir/pkg/maps/policymap"
 )
 
 // Layout is the number of the layouts that the maps of this version have. It grows with
@@ -65,54 +62,4 @@ func writeLayout(root bpf.Root, layout int) error {
 		return fmt.Errorf("note the layout of the maps: %w", err)
 	}
 	return nil
-}
-
-// Convert gives the pinned maps a former layout, so that an agent which knows no later
-// one can start. Programs that run go on with the maps that they know, and share their
-// connections with those that the other agent loads. No agent may run. It may be called
-// again after it was interrupted. Call loader.RemoveFastPath first.
-func Convert(root bpf.Root, s Sizes, to int) error {
-	found, err := PinnedLayout(root)
-	if err != nil {
-		return err
-	}
-	if to < 1 || to > Layout {
-		return fmt.Errorf("layout %d is not known; this weir-agent knows 1 to %d", to, Layout)
-	}
-	if found > Layout {
-		return CheckLayout(root)
-	}
-	if to > found {
-		return fmt.Errorf("the maps are of layout %d; to convert them to layout %d, start this weir-agent", found, to)
-	}
-	if _, err := os.Lstat(layoutLink(root)); to == Layout || errors.Is(err, os.ErrNotExist) {
-		return nil // they have it; during a conversion to layout 1 the link is there
-	}
-	if to == 2 {
-		return writeLayout(root, to)
-	}
-	return toLayout1(root, s)
-}
-
-// toLayout1 replaces first the policies and then the words that name them: if that is
-// interrupted, an agent of layout 1 does not know the words and replaces both, and so does
-// one of now, because the root says layout 1 from the beginning.
-func toLayout1(root bpf.Root, s Sizes) error {
-	if err := writeLayout(root, 1); err != nil {
-		return err
-	}
-	for _, f := range []ctmap.Family{ctmap.IPv4, ctmap.IPv6} {
-		if err := ctmap.ToLayout1(root, f); err != nil {
-			return err
-		}
-	}
-	config := lxcmap.ConfigSpec1()
-	policies, err := policymap.Convert(root, s.Policies.Slots, nil, true, func(bool) error { return nil })
-	if err != nil {
-		return err
-	}
-	if _, err := replaceConfig(root, config, []bpf.Layout{lxcmap.ToLayout1()}, policies == nil || policies.Aside == ""); err != nil {
-		return err
-	}
-	return os.Remove(layoutLink(root))
 }

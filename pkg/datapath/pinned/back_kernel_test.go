@@ -1,11 +1,14 @@
 package pinned
 
 import (
+	"encoding/binary"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/cilium/ebpf"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/pkg/bpf"
@@ -39,7 +42,6 @@ func TestAnAgentLeavesMapsOfALaterLayoutAlone(t *testing.T) {
 	before := pinsOf(t, root)
 	_, err := Open(root, sizes)
 	require.ErrorContains(t, err, "weir-agent convert --to 3")
-	require.ErrorContains(t, Convert(root, sizes, 1), "weir-agent convert --to 3")
 	require.Equal(t, before, pinsOf(t, root))
 
 	for _, garbage := range []string{"garbage", "0", "99999999999999999999"} {
@@ -50,9 +52,43 @@ func TestAnAgentLeavesMapsOfALaterLayoutAlone(t *testing.T) {
 	}
 }
 
-// Wherever a conversion is cut off, the next one ends it, and so does a start of this
-// version.
-func TestMapsGoBackToLayout1AndForward(t *testing.T) {
+// pinAsLayout1 replaces the maps by those that an agent of layout 1 would have left, with the same flows and endpoints.
+func pinAsLayout1(t *testing.T, root bpf.Root) {
+	t.Helper()
+	for _, family := range []ctmap.Family{ctmap.IPv4, ctmap.IPv6} {
+		spec := ctmap.Specs(family)[1]
+		spec.MaxEntries = 256
+		entry := make([]byte, spec.ValueSize)
+		binary.NativeEndian.PutUint32(entry[16:], math.MaxInt32) // expires
+		replacePin(t, root, spec, func([]byte) []byte { return entry })
+	}
+
+	words := lxcmap.ConfigSpec()
+	words.ValueSize = lxcmap.FromLayout1().ValueSize
+	replacePin(t, root, words, func(value []byte) []byte { return value[:words.ValueSize] })
+	require.NoError(t, os.Remove(layoutLink(root)))
+}
+
+// replacePin pins a map of another layout, with the keys of the pinned one.
+func replacePin(t *testing.T, root bpf.Root, spec *ebpf.MapSpec, valueOf func([]byte) []byte) {
+	t.Helper()
+	present, err := ebpf.LoadPinnedMap(root.Map(spec.Name), nil)
+	require.NoError(t, err)
+	defer present.Close()
+	former, err := bpf.Create(spec)
+	require.NoError(t, err)
+	defer former.Close()
+
+	var key, value []byte
+	entries := present.Iterate()
+	for entries.Next(&key, &value) {
+		require.NoError(t, former.Put(key, valueOf(value)))
+	}
+	require.NoError(t, entries.Err())
+	require.NoError(t, bpf.Repin(former, root.Map(spec.Name)))
+}
+
+func TestMapsOfLayout1AreTakenOver(t *testing.T) {
 	env := testutils.Kernel(t)
 	root := bpf.Root{Path: env.BPFRoot}
 	t.Cleanup(func() { os.RemoveAll(root.Map("")) })
@@ -60,21 +96,7 @@ func TestMapsGoBackToLayout1AndForward(t *testing.T) {
 	m, slot, revision := inUse(t, root, sizes)
 	flows := count(t, m.CT4.Map())
 	require.NoError(t, m.Close())
-	require.Error(t, Convert(root, sizes, Layout+1))
-	require.Error(t, Convert(root, sizes, 0))
-	require.NoError(t, Convert(root, sizes, Layout), "they have it")
-	for range 2 {
-		require.NoError(t, Convert(root, sizes, 1))
-		ct, err := bpf.Open(ctmap.Specs(ctmap.IPv4)[1], root.Map(ctmap.Name4))
-		require.NoError(t, err)
-		require.Equal(t, flows, count(t, ct))
-		ct.Close()
-		words, err := bpf.Open(lxcmap.ConfigSpec1(), root.Map(lxcmap.ConfigName))
-		require.NoError(t, err)
-		words.Close()
-		require.NotContains(t, pinsOf(t, root), "former")
-		require.NotContains(t, pinsOf(t, root), "layout")
-	}
+	pinAsLayout1(t, root)
 	// A start of this version, and one more: what is of now stays.
 	for range 2 {
 		if m, err := Open(root, sizes); err != nil {
@@ -116,7 +138,7 @@ func TestConnectionsOfLayout1OutliveARestartDuringTheUpgrade(t *testing.T) {
 	flows := count(t, m.CT4.Map())
 	require.NotZero(t, flows)
 	require.NoError(t, m.Close())
-	require.NoError(t, Convert(root, sizes, 1))
+	pinAsLayout1(t, root)
 	for range 3 {
 		m, err := Open(root, sizes)
 		require.NoError(t, err)

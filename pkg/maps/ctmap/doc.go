@@ -40,9 +40,6 @@
 // another one. If an agent of layout 1 died during a resize, a map of the current layout replaces
 // the newer of its two maps, and the older one, which all programs know, stays the former map.
 //
-// ToLayout1 does the same in the other direction, for an agent that knows only layout 1:
-// that agent gets the pin, and this version's programs see its map as the former one.
-//
 // A flow keeps its revisions, so one that is stale is judged again at its next packet, and
 // a denied one stays denied. A live entry of the new map wins over the former
 // map's. Once an entry is copied, further counts by the former agent's programs

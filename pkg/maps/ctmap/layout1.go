@@ -1,10 +1,7 @@
 package ctmap
 
 import (
-	"errors"
 	"fmt"
-	"os"
-	"time"
 
 	"github.com/cilium/ebpf"
 
@@ -13,10 +10,6 @@ import (
 
 // entry1Size is the size of struct ct_entry_1, by which maps of layout 1 are known.
 const entry1Size = 40
-
-// UntilNoticed is the time after which all programs know of a former map. The fast path
-// looks for one once in a tick of the kernel, which lasts at most 10 ms.
-const UntilNoticed = 100 * time.Millisecond
 
 // outside1 is the flag outside of layout 1.
 const outside1 = 1 << 5
@@ -128,57 +121,4 @@ func passFormerResize(f Family, want *ebpf.MapSpec, path string) error {
 		return fmt.Errorf("give %s room for %d: %w", want.Name, want.MaxEntries, err)
 	}
 	return nil
-}
-
-// ToLayout1 puts a map of layout 1 in the place of the family's, for an agent that knows
-// no other. Programs of now go on with theirs and see this one as a former map, so that
-// a flow is known to both. It may be called again after it was interrupted.
-func ToLayout1(root bpf.Root, f Family) (err error) {
-	s := spec(f, 0)
-	path := root.Map(s.Name)
-	m, err := bpf.Open(s, path)
-	switch other := (*bpf.LayoutError)(nil); {
-	case err == nil:
-		s.MaxEntries = m.MaxEntries()
-		m.Close()
-		if err := toLayout1(root, f, s.MaxEntries, path); err != nil {
-			return fmt.Errorf("put a map of layout 1 at %s: %w", path, err)
-		}
-	case !errors.Is(err, os.ErrNotExist) && !errors.As(err, &other):
-		return err
-	}
-	// The programs keep these arrays. An agent of before would empty one that it finds.
-	resized, former := shownSpecs(f)
-	for _, array := range []*ebpf.MapSpec{resized, former} {
-		if err := os.Remove(root.Map(array.Name)); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return err
-		}
-	}
-	return bpf.Drop(nil, path)
-}
-
-func toLayout1(root bpf.Root, f Family, room uint32, path string) error {
-	c, err := OpenOrCreate(root, f, room)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	if c.former != nil && c.former.ValueSize() != entry1Size {
-		return errors.New("its size is being changed, which ends when all endpoints have new programs; start this version again, wait a minute or two, stop it, and repeat the command")
-	}
-	if c.former == nil { // else an upgrade did not end, and programs of then go by this one
-		s := spec1(f)
-		s.MaxEntries = room
-		if c.former, err = bpf.Create(s); err != nil {
-			return err
-		}
-		if err := c.showFormer(); err != nil {
-			return err
-		}
-	}
-	time.Sleep(UntilNoticed)
-	if err := bringOver(f, c.m, c.former); err != nil {
-		return err
-	}
-	return bpf.Repin(c.former, path)
 }

@@ -216,23 +216,11 @@ func word(slot, revision uint32) uint64 { return uint64(revision)<<32 | uint64(s
 // ConfigSpec is the layout of the array.
 func ConfigSpec() *ebpf.MapSpec { return configSpec() }
 
-// ConfigSpec1 is its layout 1.
-func ConfigSpec1() *ebpf.MapSpec {
-	s := configSpec()
-	s.ValueSize = configSize1
-	return s
-}
-
 // FromLayout1 converts elements of layout 1.
 func FromLayout1() bpf.Layout {
 	return bpf.Layout{KeySize: 4, ValueSize: configSize1, Convert: func(k, v []byte) ([]byte, []byte) {
 		return k, append(bytes.Clone(v), make([]byte, configSize-configSize1)...)
 	}}
-}
-
-// ToLayout1 leaves out what layout 1 does not have.
-func ToLayout1() bpf.Layout {
-	return bpf.Layout{KeySize: 4, ValueSize: configSize, Convert: func(k, v []byte) ([]byte, []byte) { return k, v[:configSize1] }}
 }
 
 // Empty reports whether no endpoint ever had a policy here.
