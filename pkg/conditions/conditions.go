@@ -59,7 +59,6 @@ const (
 	codePoolFull    = "pool-exhausted"
 	codeShared      = "shared-prefixes"
 	codePortNames   = "port-names"
-	codeOldProxy    = "proxy-outdated"
 	codeUnmanaged   = "pod-unmanaged"
 )
 
@@ -87,8 +86,7 @@ type Conditions struct {
 	SharedServices func() []loadbalancer.Service
 	HostPolicy     func() *policy.SelectorPolicy
 	KnowsClients   func() bool
-	KubeProxy      bool                    // its clients count as forwarded too
-	OutdatedProxy  func() []health.Warning // about rules that the running proxy does not know
+	KubeProxy      bool // its clients count as forwarded too
 
 	mu        sync.Mutex       // one look at a time, so that an older result never replaces a newer one
 	first     map[uint8]uint64 // counters of the data plane at the start of the agent, by reason
@@ -165,9 +163,6 @@ func (c *Conditions) look(walk bool) {
 	w.Replace(codeParsers, c.ports.conflicts...)
 	_, policies := c.Policies.Policies()
 	w.Replace(codeAllowAll, switchWarnings(policies)...)
-	if c.OutdatedProxy != nil {
-		w.Replace(codeOldProxy, c.OutdatedProxy()...)
-	}
 	w.Replace(codeIPCache, ipcacheWarnings(c.Addresses.Problem())...)
 	w.Replace(codeShared, when(c.Addresses.Shares(), health.Warning{
 		Text: "the CIDRs of long lists share identities, which an agent of 0.6.0 or earlier would misread",

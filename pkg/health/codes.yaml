@@ -204,9 +204,6 @@
     - code: proxy
       cause: "`weir-proxy` is missing, stuck or rejects the policy."
       next: Read `proxy.log` in the run directory, or the log of its container.
-    - code: proxy-outdated
-      cause: "`weir-proxy` is too old for `serverNames`, and refuses TLS under such rules."
-      next: Upgrade it.
     - code: proxy-problem
       cause: The proxy met a limit, an untrusted DNS server or a full volume in the last five minutes.
       next: The warning names the next step.

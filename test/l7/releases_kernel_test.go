@@ -76,19 +76,3 @@ func TestLearnedAddressesOutliveEachChangeOfRelease(t *testing.T) {
 		}
 	}
 }
-
-// If that proxy rejected the sets, the client would keep its former policy, which allows everything.
-func TestAProxyWithoutTLSRulesFailsClosedAndGetsTheOtherRules(t *testing.T) {
-	env := testutils.Kernel(t)
-	released := filepath.Join(box.FormerBinaries(t, box.Releases(t)[1]), "real", "weir-proxy")
-	w := startNode(t, env.BPFRoot, "", policyOf("client", `egress: [{toEntities: [all]}]`), "--proxy="+released)
-	serveTLS(t, w.near.Netns, 443)
-	require.Equal(t, "served b.test", curlTLS(w.client.Netns, "b.test", at(w.near, 0, 443)))
-	w.n1.Write("rules.yaml", policyOf("client", `egress: [{toPorts: [{ports: [{port: "443"}, {port: "8005"}], serverNames: [a.test]},
-    {ports: [{port: "8003", protocol: TCP}], rules: {http: [{path: /ok/.*}]}}]}]`))
-	w.n1.InForce(1)
-	eventually(t, func() error { return http1.once(w.client.Netns, at(w.near, 0, portBoth), "ok") })
-	require.NotContains(t, curlTLS(w.client.Netns, "b.test", at(w.near, 0, 443)), "served")
-	require.Error(t, http1.once(w.client.Netns, at(w.near, 0, portPlain), "ok"))
-	until(t, "the status warns", func() bool { return strings.Contains(w.warnings(t), "weir-proxy is too old") })
-}

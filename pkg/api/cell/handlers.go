@@ -264,7 +264,7 @@ func (c Config) newConditions(m looked) *conditions.Conditions {
 		Log: m.Log, Warnings: m.Warnings, Mode: c.Mode, Endpoints: m.Endpoints, Policies: m.Policies, Addresses: m.Addresses, Maps: m.Maps,
 		SourceDir: c.SourceDir, StateDirs: dirs, KubeletPods: pods, Pools: pools, Exhausted: m.Leases.Exhausted, AuditIsMeant: c.Chained,
 		SharedServices: func() []loadbalancer.Service { return c.sharedServices(m) }, HostPolicy: m.hostPolicy, KubeProxy: c.besideKubeProxy(),
-		OutdatedProxy: m.Proxy.OutdatedWarnings, KnowsClients: m.Clients.Known,
+		KnowsClients: m.Clients.Known,
 	}
 }
 

@@ -57,6 +57,3 @@ func (c *Conn) Receive() (Message, error) {
 	}
 	return e.Message, err
 }
-
-// PeerKnowsTLS reports whether the sender of the last message has TLS rules. They came with packing 2.
-func (c *Conn) PeerKnowsTLS() bool { return c.packing.Load() >= 2 }
