@@ -283,8 +283,7 @@ func TestEachLimitIsShownOnceWhateverTheReleaseOfTheProxy(t *testing.T) {
 		sent, counted counts
 		warning       string
 	}{
-		"former": {counts{wire.Overloaded: 2}, counts{wire.Overloaded: 2}, "connections or queries were over a limit (2 since the proxy started)"},
-		"same": {counts{wire.Overloaded: 2, limits.Queries: 2}, counts{wire.Overloaded: 0, limits.Queries: 2},
+		"former": {counts{wire.Overloaded: 2, limits.Queries: 2}, counts{limits.Queries: 2},
 			"DNS queries were dropped because too many were in progress (2 since the proxy started)"},
 		"newer": {counts{"limit-x": 3}, counts{"limit-x": 3}, `the proxy has reached "limit-x" (3 since the proxy started)`},
 	} {

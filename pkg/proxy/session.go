@@ -11,7 +11,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/weirnet/weir/internal/proxy/limits"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/proxy/wire"
 	"github.com/weirnet/weir/pkg/wait"
@@ -116,9 +115,9 @@ func (m *Manager) receive(s *session) {
 			s.connections.Store(int64(message.Status.Connections))
 			s.addresses.Store(int64(message.Status.Addresses))
 			if problems.counts == nil { // the proxy outlives its connections
-				problems.counts = limits.CountedOnce(message.Status.Reported)
+				problems.counts = message.Status.Reported
 			}
-			message.Status.Problems = limits.CountedOnce(message.Status.Problems)
+			delete(message.Status.Problems, wire.Overloaded)
 			for problem, n := range message.Status.Problems {
 				for _, receive := range m.onProblem {
 					receive(problem, n-min(n, problems.counts[problem]))

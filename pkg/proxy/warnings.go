@@ -38,7 +38,6 @@ func (m *Manager) warn(failure error) {
 // problemTexts has no entry for the problems that any client can cause and that harm nobody else.
 var problemTexts = map[wire.Problem]struct{ text, next string }{
 	wire.LogLost:        {"access records were lost", "give the agent more CPU"},
-	wire.Overloaded:     {"connections or queries were over a limit", "find the busiest client with: weir observe"},
 	wire.OutOfMemory:    {"HTTP connections were closed at the proxy's memory limit", "find the busiest client with: weir observe; or raise the proxy's GOMEMLIMIT"},
 	wire.DrainCut:       {"requests or tunnels were cut because they outlasted the former proxy", "let their clients reconnect; see https://weirnet.github.io/weir/l7/#when-something-stops"},
 	wire.UnknownFlow:    {"flows were closed because the kernel had evicted their rows", "if this goes on, raise conntrack-entries and reboot the node"},
@@ -51,7 +50,7 @@ var problemTexts = map[wire.Problem]struct{ text, next string }{
 
 // problemBreaks has the problems that have certainly cut allowed traffic.
 var problemBreaks = map[wire.Problem]health.Breaks{
-	wire.Overloaded: health.BreaksPods, wire.OutOfMemory: health.BreaksPods, wire.UnknownFlow: health.BreaksPods, wire.UnknownSet: health.BreaksPods, wire.NamesFull: health.BreaksPods,
+	wire.OutOfMemory: health.BreaksPods, wire.UnknownFlow: health.BreaksPods, wire.UnknownSet: health.BreaksPods, wire.NamesFull: health.BreaksPods,
 }
 
 // warningOf returns false for a problem that is worth no warning.

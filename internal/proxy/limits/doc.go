@@ -7,7 +7,5 @@
 //
 // # Rules
 //
-// The names are on the wire and in the labels of metrics, so they never change. Agents up to 0.4.0 know only
-// wire.Overloaded, which therefore grows too where it did then.
-// Proxies up to 0.4.0 count only that, for all shared limits together.
+// The names are on the wire and in the labels of metrics, so they never change.
 package limits

@@ -1,8 +1,6 @@
 package limits
 
 import (
-	"maps"
-
 	"github.com/weirnet/weir/pkg/proxy/wire"
 )
 
@@ -32,7 +30,7 @@ const (
 type Limit struct {
 	Effect string // a sentence about several events
 	Next   string // the operator's next step
-	// Shared says that the limit refuses traffic because of other traffic. Such events count as wire.Overloaded too.
+	// Shared says that the limit refuses traffic because of other traffic.
 	Shared bool
 }
 
@@ -56,15 +54,4 @@ var All = map[wire.Problem]Limit{
 	PathReadings:    {"HTTP requests were denied because servers can read their path in too many ways", "find the client with: weir observe --proto http", false},
 	GreetingTime:    {"HTTP/2 connections were reset because their server stayed silent for a minute", "check the load of the servers under HTTP rules", false},
 	IdleTime:        {"HTTP connections were closed after an hour without an allowed request", "none, if their clients reconnect", false},
-}
-
-// CountedOnce returns the counts of a proxy with only those events under wire.Overloaded that no known limit explains.
-func CountedOnce(counts map[wire.Problem]uint64) map[wire.Problem]uint64 {
-	result := maps.Clone(counts)
-	for problem, n := range counts {
-		if All[problem].Shared {
-			result[wire.Overloaded] -= min(n, result[wire.Overloaded])
-		}
-	}
-	return result
 }

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/weirnet/weir/internal/proxy/limits"
 	"github.com/weirnet/weir/pkg/policy/l7"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/proxy/wire"
@@ -102,9 +101,6 @@ func (g *Guard) Count(p wire.Problem) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.problems[p]++
-	if limits.All[p].Shared {
-		g.problems[wire.Overloaded]++
-	}
 }
 
 // Problems returns a copy of the counts.

@@ -94,7 +94,7 @@ func TestOnlyAFewConnectionsOfAClientMaySendLargeHeads(t *testing.T) {
 	client, server := open()
 	require.Equal(t, usual, outcomeOf(client, server, 1, usual))
 	require.Equal(t, "431", outcomeOf(client, server, 3, large))
-	require.ElementsMatch(t, []wire.Problem{limits.LargeHeads, wire.Overloaded}, r.counted())
+	require.ElementsMatch(t, []wire.Problem{limits.LargeHeads}, r.counted())
 
 	holder.ok(holder.conn.SetLinger(0))
 	holder.ok(holder.conn.Close())

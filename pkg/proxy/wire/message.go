@@ -107,7 +107,7 @@ type Problem string
 // The problems.
 const (
 	LogLost        Problem = "log-lost"        // an access record found the queue full
-	Overloaded     Problem = "overloaded"      // a connection or a query was over a limit
+	Overloaded     Problem = "overloaded"      // from a proxy of 0.7.0: the sum of its shared limits, which the agent ignores
 	OutOfMemory    Problem = "out-of-memory"   // an HTTP connection was closed at the memory limit
 	DrainCut       Problem = "drain-cut"       // a tunnel or request outlasted the drain of a former proxy
 	UnknownFlow    Problem = "unknown-flow"    // the kernel had evicted the row of a flow
