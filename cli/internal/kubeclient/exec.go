@@ -109,8 +109,6 @@ func (c *Client) execIn(ctx context.Context, pod Pod, container string, command 
 	switch message := strings.Join(strings.Fields(string(stderr.bytes())), " "); {
 	case err == nil:
 		return nil
-	case strings.Contains(message, "is not a command of weir"):
-		err = errors.New("its release is too old for this command; upgrade Weir in the cluster, or run the command there by kubectl exec")
 	case message != "":
 		err = errors.New(strings.TrimPrefix(message, "weir: "))
 	}
