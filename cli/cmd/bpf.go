@@ -179,19 +179,16 @@ func (l policyLine) cells() []string {
 func (a *app) bpfCT(_ *cobra.Command, root bpf.Root) error {
 	var flows []ctmap.Flow
 	backups, err := backupmap.Open(root)
-	if err == nil {
-		defer backups.Close()
-	} else if !errors.Is(err, os.ErrNotExist) { // an older agent makes none
+	if err != nil {
 		return err
 	}
+	defer backups.Close()
 	for _, f := range []ctmap.Family{ctmap.IPv4, ctmap.IPv6} {
 		m, err := ctmap.Open(root, f)
 		if err != nil {
 			return err
 		}
-		if backups != nil {
-			m.UseBackups(backups.Table(backupmap.Conntrack4 + backupmap.Kind(f-ctmap.IPv4)))
-		}
+		m.UseBackups(backups.Table(backupmap.Conntrack4 + backupmap.Kind(f-ctmap.IPv4)))
 		part, err := m.Dump()
 		m.Close()
 		if err != nil {

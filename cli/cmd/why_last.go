@@ -61,7 +61,7 @@ func (a *app) withLast(c *cobra.Command, o *whyOptions) *cobra.Command {
 			return err
 		}
 		o.request.Flow, o.node = string(text), e.Node[strings.LastIndex(e.Node, "/")+1:]
-		// An older agent ignores the flow. There pods go by name, because another one may have the address by now.
+		// Pods go by name, because another one may have the address by now.
 		return run(c, []string{cmp.Or(e.Source.Pod, e.Source.IP), fmt.Sprintf("[%s]:%d/%s", cmp.Or(e.Destination.Pod, e.Destination.IP), port, e.Proto)})
 	}
 	return c

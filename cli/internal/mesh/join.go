@@ -134,7 +134,7 @@ func (p *Plan) finish(ctx context.Context, limit time.Duration, say func(string)
 		unnamed := await(ctx, min(limit, nameTakes), func() error {
 			_, names, err := identify(ctx, p.sides[i].API)
 			if err == nil && !slices.Contains(names, m.Name) {
-				return errors.New("that needs an operator newer than 0.5.0")
+				return errors.New("its operator has not noted the name; check that it runs")
 			}
 			return err
 		})

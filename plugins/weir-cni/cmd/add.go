@@ -124,7 +124,7 @@ func (a *addition) attach(ctx context.Context) ([]byte, error) {
 		_, err := a.client.DeleteAttachment(ctx, a.args.ContainerID, a.args.IfName, v.hostIndex)
 		return err
 	})
-	v.pools[0], _ = netip.ParsePrefix(lease.Prefix4) // an older agent gives none
+	v.pools[0], _ = netip.ParsePrefix(lease.Prefix4) // empty if the family is off
 	v.pools[1], _ = netip.ParsePrefix(lease.Prefix6)
 	return a.finish(ctx, v, addrs, lease.ID)
 }
