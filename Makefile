@@ -107,7 +107,6 @@ objects: go
 node-binaries: objects
 	@echo "building weir-agent; the first time takes some minutes"
 	@$(GO) build $(RACE) -buildvcs=auto $(STAMP) -o $(BIN)/weir-agent ./daemon $(QUIET)
-	@[ -L $(BIN)/weir-agent-etcd ] || ln -sf weir-agent $(BIN)/weir-agent-etcd
 	@echo "building weir-proxy, weir-cni and weir"
 	@$(GO) build $(RACE) $(STAMP) -o $(BIN)/weir-proxy ./proxy $(QUIET)
 	@CGO_ENABLED=0 $(GO) build $(STAMP)" -s -w" -o $(BIN)/weir-cni ./plugins/weir-cni $(QUIET)

@@ -11,7 +11,6 @@ description: |-
   The node agent, its CNI plugin and proxy, and the command weir.
 contents:
   - {src: bin/, dst: /usr/bin/}
-  - {type: symlink, src: weir-agent, dst: /usr/bin/weir-agent-etcd, file_info: {mode: 0777}}
   # Debian's runtimes look in /usr/lib, Fedora's in /usr/libexec, all others in /opt.
   - {src: weir-cni, dst: /usr/lib/cni/weir-cni}
   - {type: symlink, src: /usr/lib/cni/weir-cni, dst: /usr/libexec/cni/weir-cni, packager: rpm, file_info: {mode: 0777}}

@@ -45,7 +45,6 @@ stage_image() {
 	build weir-relay ./relay
 	build weir-speaker ./cmd/weir-speaker
 	install -D -t "$root/bin" "$bin"/weir* "$debian/bin/busybox"
-	ln -s weir-agent "$root/bin/weir-agent-etcd"
 	install -D -m 644 "$work/source/LICENSE" "$root/usr/share/doc/weir/copyright"
 	install/licenses.sh "$root/usr/share/doc/weir" "$bin"/weir*
 	install -D -m 644 {"$debian","$root"}/usr/share/doc/busybox-static/copyright

@@ -167,7 +167,7 @@ func alive(pid int, binary string) bool {
 		return len(threads) > 1
 	}
 	exe, err := os.Readlink("/proc/" + strconv.Itoa(pid) + "/exe")
-	name := strings.TrimSuffix(filepath.Base(strings.TrimSuffix(exe, " (deleted)")), "-etcd") // the agent of an older lab may be weir-agent-etcd
+	name := filepath.Base(strings.TrimSuffix(exe, " (deleted)"))
 	return err != nil || binary == "" || name == filepath.Base(binary)
 }
 

@@ -44,7 +44,7 @@ func checkPackages(t *testing.T, base, versionPattern string) {
 		{"rpm --upgrade --replacepkgs --nodeps weir.rpm", "rpm --erase weir"},
 	} {
 		m.sh(p.install)
-		assert.Regexp(t, `^weir-agent version `+versionPattern+`\n`, m.sh("weir-agent-etcd version"))
+		assert.Regexp(t, `^weir-agent version `+versionPattern+`\n`, m.sh("weir-agent version"))
 
 		// The demo's exit code also counts the BPF objects of other tests, so the state below stands in for it.
 		out, _ := m.try(demo)

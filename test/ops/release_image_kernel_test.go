@@ -43,7 +43,7 @@ func TestTheReleasedImageIsReproducibleAndRuns(t *testing.T) {
 		"./ctr run --rm --cgroup= --cpu-shares 0 " + image + " weir",
 		podman + "run --rm --pull never --network none --cgroups disabled --ulimit nofile=1024:1024 --ulimit nproc=1024:1024 " + image,
 	} {
-		assert.Regexp(t, `(?s)weir version 1\.2\.3\ncommit \w{40}\n.*weir-agent version 1\.2\.3\n`, m.sh(run+" sh -ec 'weir --version; weir-agent-etcd version'"))
+		assert.Regexp(t, `(?s)weir version 1\.2\.3\ncommit \w{40}\n.*weir-agent version 1\.2\.3\n`, m.sh(run+" sh -ec 'weir --version; weir-agent version'"))
 	}
 
 	for processor, name := range map[string]string{"amd64": "X86-64", "arm64": "AArch64"} {

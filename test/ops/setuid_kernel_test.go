@@ -19,7 +19,7 @@ func TestG25PackageAndImageHaveNoSetuidFile(t *testing.T) {
 	testutils.Needs(t, testutils.Tool("dpkg-deb"), testutils.Tool("busybox"))
 	dir := t.TempDir()
 	inTree(t, `mkdir -p "$0"/{bin,manual/man}; touch "$0/manual/man/weir.1"
-		for p in "$0"/bin/weir{,-agent,-agent-etcd,-proxy,-cni}; do printf '#!/bin/sh\n' >"$p"; chmod 6777 "$p"; done
+		for p in "$0"/bin/weir{,-agent,-proxy,-cni}; do printf '#!/bin/sh\n' >"$p"; chmod 6777 "$p"; done
 		VERSION=1 install/package.sh "$0/weir.deb" "$0/bin" "$0/manual"
 		install/image.sh weir:test "$0/image.tar" "$0"/bin/*
 		cd "$0"; dpkg-deb --contents weir.deb >listing
