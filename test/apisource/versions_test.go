@@ -16,12 +16,10 @@ import (
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
-// formerVersion is the commit that n2 runs in the long form, up to the step versionsDiffer. After a release, name that.
-const formerVersion = box.FirstWithProxy
-
-// useFormerVersion replaces the agent of a node without pods, and leaves it stopped.
+// useFormerVersion replaces the agent of a node without pods by that of the last release, and leaves it stopped.
 func (c *cluster) useFormerVersion(b *box.Box) {
-	former := box.FormerBinaries(c.t, formerVersion)
+	releases := box.Releases(c.t)
+	former := box.FormerBinaries(c.t, releases[len(releases)-1])
 	require.NoError(c.t, b.KillAgent())
 	require.NoError(c.t, b.Node().Do(exec.Command(b.Record.Agent, append([]string{"cleanup"}, b.Record.AgentArgs...)...).Run))
 	b.Record.Agent = filepath.Join(former, "weir-agent")

@@ -19,10 +19,9 @@ import (
 
 // Versions that nodes are upgraded from.
 const (
-	FirstVersion   = "c41cb37" // the first one that was used
-	LastLayout1    = "6aa2fde" // the last one whose maps had layout 1
-	LastLayout2    = "b6046f6"
-	FirstWithProxy = "349d320"
+	FirstVersion = "c41cb37" // the first one that was used
+	LastLayout1  = "6aa2fde" // the last one whose maps had layout 1
+	LastLayout2  = "b6046f6"
 )
 
 // Releases returns the released commits, oldest first.

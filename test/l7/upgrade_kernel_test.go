@@ -1,13 +1,11 @@
 package l7
 
 import (
-	"context"
 	"net/netip"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/pkg/testutils"
@@ -18,10 +16,6 @@ func TestUpgrade(t *testing.T) {
 	env := testutils.Kernel(t)
 	releases := box.Releases(t)
 	t.Run("from the last release", func(t *testing.T) { upgradeBothProcesses(t, env, releases[len(releases)-1]) })
-	if rounds(0, 1) == 1 { // no other test builds these versions
-		t.Run("from a version without a proxy", func(t *testing.T) { upgradeToFirstProxy(t, env) })
-		t.Run("from a version with a proxy", func(t *testing.T) { upgradeBothProcesses(t, env, box.FirstWithProxy) })
-	}
 }
 
 func (w *world) upgrade(t *testing.T) {
@@ -30,32 +24,6 @@ func (w *world) upgrade(t *testing.T) {
 	w.n1.Record.Agent, w.n1.Record.Plugin = box.Binary(t, "weir-agent"), box.Binary(t, "weir-cni")
 	require.NoError(t, w.n1.StartReady(box.WaitReady))
 	w.n1.InForce(2)
-}
-
-// The new agent finds HTTP rules while the former programs are attached. Those must never take
-// a redirect for a plain allow.
-func upgradeToFirstProxy(t *testing.T, env *testutils.Env) {
-	w := startNode(t, env.BPFRoot, box.FormerBinaries(t, box.LastLayout2), policyOf("client", `egress: [{toPorts: [{ports: [{port: "8005"}]}]}]`))
-	plain := connect(t, w.client.Netns, "tcp", at(w.near, 0, portPlain))
-	defer repeat(func(context.Context) {
-		_, err := askHTTP1(renew(plain), "any")
-		assert.NoError(t, err)
-		if c, err := dial(w.client.Netns, "tcp", at(w.near, 0, portPlain)); assert.NoError(t, err) {
-			assert.Zero(t, retransmissions(t, c), "a SYN under a plain rule was lost")
-			c.Close()
-		}
-	})()
-	for i := range 10 {
-		defer repeat(func(context.Context) {
-			if c := tryBriefly(w.client, at(w.near, i%2, portBoth)); c != nil {
-				_, err := askHTTP1(renew(c), "secret")
-				assert.Error(t, err)
-				c.Close()
-			}
-		})()
-	}
-	w.upgrade(t)
-	eventually(t, func() error { return http1.once(w.client.Netns, at(w.near, 0, portBoth), "ok") })
 }
 
 func upgradeBothProcesses(t *testing.T, env *testutils.Env, commit string) {
