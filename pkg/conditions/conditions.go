@@ -57,7 +57,6 @@ const (
 	codeParsers     = "parser-conflict"
 	codePolicyMap   = "policy-map"
 	codePoolFull    = "pool-exhausted"
-	codeShared      = "shared-prefixes"
 	codePortNames   = "port-names"
 	codeUnmanaged   = "pod-unmanaged"
 )
@@ -164,10 +163,6 @@ func (c *Conditions) look(walk bool) {
 	_, policies := c.Policies.Policies()
 	w.Replace(codeAllowAll, switchWarnings(policies)...)
 	w.Replace(codeIPCache, ipcacheWarnings(c.Addresses.Problem())...)
-	w.Replace(codeShared, when(c.Addresses.Shares(), health.Warning{
-		Text: "the CIDRs of long lists share identities, which an agent of 0.6.0 or earlier would misread",
-		Next: "nothing, unless you downgrade; then first restart the agent with share-prefixes-from=0",
-	})...)
 	c.losses.warn(w, c.Maps.Backups.Usage(), time.Now())
 	c.shortages.warn(w, c.counted, time.Now())
 	lost := c.counted(uint8(drop.EventLost))

@@ -174,9 +174,6 @@
     - code: policy-too-large
       cause: The CIDRs or DNS names of a namespace [do not fit](what-happens-when.md#something-is-full).
       next: Put them into fewer rules, or raise the limits.
-    - code: shared-prefixes
-      cause: The CIDRs of long lists share identities.
-      next: Only a [downgrade](upgrade.md#to-060) needs a step.
     - code: ipcache
       cause: The kernel's map of addresses and CIDRs cannot be written.
       next: Read the log; the agent tries again.

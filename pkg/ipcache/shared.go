@@ -41,13 +41,6 @@ func (c *IPCache) outsideLabels(p netip.Prefix) labels.LabelArray {
 	return labels.NewLabelArray(labels.CIDRLabel(p), labels.WorldLabel(p.Addr()))
 }
 
-// Shares reports whether an entry in the kernel may have an identity that several prefixes share.
-func (c *IPCache) Shares() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return len(c.leaders)+len(c.frozen) > 0 || c.done < c.lastMove
-}
-
 // Thaw lets the restored entries get the identities that they should have now. Call it only when the restored
 // endpoints are known, so that their maps get each new number before an address does.
 func (c *IPCache) Thaw() {

@@ -24,11 +24,9 @@ func TestARestoredEntryKeepsItsNumberUntilTheEndpointsAreKnown(t *testing.T) {
 		c = f.restart(t)
 		begin(leaders)
 		assert.Equal(t, wasShared, isShared())
-		assert.True(t, c.Shares())
 
 		c.Thaw()
 		sync1(t, c)
 		assert.Equal(t, !wasShared, isShared())
-		assert.Equal(t, !wasShared, c.Shares())
 	}
 }

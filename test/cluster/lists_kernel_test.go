@@ -23,9 +23,6 @@ import (
 	"github.com/weirnet/weir/test/box"
 )
 
-// The last release whose agent shares no identities.
-const lastWithoutSharing = "ca395572"
-
 // The lists always allow the partner on listedPort, and always deny the stranger. Anybody else may use openPort.
 const listedPort, openPort = 7000, 7001
 
@@ -191,7 +188,8 @@ func awaitTrap(p *trap) bool {
 
 func TestLongListsSurviveAnUpgradeAndTheWayBack(t *testing.T) {
 	env := testutils.Kernel(t, tools...)
-	former := box.FormerBinaries(t, lastWithoutSharing)
+	releases := box.Releases(t)
+	former := box.FormerBinaries(t, releases[len(releases)-1])
 	c := startBesideHosts(t, env, former, listsPolicy(networks(20, 1100), networks(30, 1100)))
 	defer sendToHosts(t, c)()
 
@@ -206,7 +204,7 @@ func TestLongListsSurviveAnUpgradeAndTheWayBack(t *testing.T) {
 			b.InForce(1)
 			b.Eventually(fmt.Sprint("sharing is ", shares), func() bool {
 				identities := strings.Count(weir(t, "--socket", b.Socket(), "identity", "list"), "cidr:")
-				return identities < 10 == shares && strings.Contains(warnings(t, b), "share identities") == shares
+				return identities < 10 == shares
 			})
 		}
 	}
@@ -221,7 +219,7 @@ func TestLongListsSurviveAnUpgradeAndTheWayBack(t *testing.T) {
 
 	replaceAgents(box.Binary(t, "weir-agent"), true)
 	replaceAgents(box.Binary(t, "weir-agent"), false, "--share-prefixes-from=0")
-	replaceAgents(filepath.Join(former, "weir-agent"), false)
+	replaceAgents(filepath.Join(former, "weir-agent"), true)
 }
 
 func TestNoNamespaceFillsTheMapsOfAnother(t *testing.T) {
