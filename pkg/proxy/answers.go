@@ -58,9 +58,6 @@ func (m *Manager) startTrust(s *session) error {
 		return nil
 	}
 	s.trusting = true
-	if !s.perPod { // entries of a newer proxy would hide those that this one writes
-		return m.cfg.ClearPodNames()
-	}
 
 	if err := m.sendTrust(s); err != nil {
 		return err
@@ -100,8 +97,6 @@ func (m *Manager) CleanNames(ctx context.Context, match types.NameMatch) (int, e
 		return 0, nil
 	case s == nil:
 		return 0, cmp.Or(failure, errors.New("no proxy is connected"))
-	case !s.perPod:
-		return 0, errors.New("the running proxy is too old to forget names; upgrade weir-proxy")
 	}
 
 	reply, err := s.call(ctx, wire.Message{Clean: match})

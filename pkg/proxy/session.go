@@ -29,7 +29,6 @@ type session struct {
 	end     context.CancelCauseFunc
 	workers errgroup.Group
 
-	perPod      bool // see wire.Hello
 	trusting    bool // startTrust has run
 	trustWorker sync.WaitGroup
 
@@ -59,7 +58,6 @@ func (m *Manager) open(ctx context.Context, conn net.Conn) (*session, error) {
 		return nil, context.Cause(s.ctx)
 	}
 	m.cfg.Logger.Info("Connected to the proxy", "pid", first.Hello.PID, "version", first.Hello.Version)
-	s.perPod = first.Hello.PerPod
 	s.workers.SetLimit(2 + maxWants)
 	s.workers.Go(func() error { m.receive(s); return nil })
 	s.workers.Go(func() error { s.ping(); return nil })

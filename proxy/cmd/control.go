@@ -36,8 +36,8 @@ func (p *proxy) serveControl(conn *net.UnixConn) {
 			if !p.fromAgent(c, serial, func() { reply.Ack = p.apply(*m.Policy) }) {
 				return
 			}
-		case m.ListNames:
-			reply.Names = p.listNames()
+		case m.ListNames && pods != nil:
+			reply.Names = pods.List()
 		case m.SendLog:
 			p.sendLog(c.Send)
 		case m.ListResolvers && pods != nil:
@@ -109,11 +109,13 @@ func (p *proxy) apply(policy wire.Policy) *wire.Ack {
 		ack.Error = err.Error()
 		return ack
 	}
-	p.setNamePolicy(policy)
+	if err := p.setNamePolicy(policy); err != nil {
+		ack.Error = err.Error()
+	}
 	return ack
 }
 
-// want implements names.Config.Want.
+// want implements podnames.Config.Want.
 func (p *proxy) want(selectors []types.NameMatch) bool {
 	if p.agent.Load() == nil {
 		return time.Since(p.started) < reconnectTime // the next sweep asks again

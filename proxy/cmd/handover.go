@@ -170,4 +170,7 @@ func (p *proxy) Learn(a wire.Answer) (hold func()) {
 }
 
 // Selects implements dns.Names.
-func (p *proxy) Selects(name string) bool { return p.names.Selects(name) }
+func (p *proxy) Selects(name string) bool {
+	pods := p.pods.Load()
+	return pods != nil && pods.Selects(name)
+}

@@ -2,6 +2,7 @@ package cmd
 
 import (
 	"fmt"
+	"log/slog"
 	"net"
 	"net/netip"
 	"os"
@@ -14,8 +15,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/internal/podnamesmap"
+	"github.com/weirnet/weir/internal/proxy/podnames"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/maps/flowmap"
+	"github.com/weirnet/weir/pkg/maps/lxcmap"
 	"github.com/weirnet/weir/pkg/maps/namesmap"
 	"github.com/weirnet/weir/pkg/maps/proxymap"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -37,7 +41,8 @@ type node struct {
 	t                  *testing.T
 	dir, socket, netns string
 	root               bpf.Root
-	names              *namesmap.Map
+	names              *podnamesmap.Map
+	nodeWide           *namesmap.Map
 	chosen             *proxymap.Map
 	conn               *wire.Conn
 }
@@ -50,10 +55,16 @@ func newNode(t *testing.T, env *testutils.Env) *node {
 	require.NoError(t, err)
 	rows, err := flowmap.OpenOrCreate(n.root, 16)
 	require.NoError(t, err)
-	n.names, err = namesmap.OpenOrCreate(n.root)
+	endpoints, err := lxcmap.OpenOrCreateConfig(n.root)
+	require.NoError(t, err)
+	require.NoError(t, endpoints.Close())
+	n.nodeWide, err = namesmap.OpenOrCreate(n.root)
+	require.NoError(t, err)
+	n.names, err = podnamesmap.OpenOrCreate(n.root)
 	require.NoError(t, err)
 	n.chosen, err = proxymap.OpenOrCreate(n.root)
 	require.NoError(t, err)
+	t.Cleanup(func() { n.nodeWide.Close() })
 	t.Cleanup(func() { rows.Close(); n.names.Close(); n.chosen.Close(); os.RemoveAll(n.root.Path); os.RemoveAll(dir) })
 	return n
 }
@@ -91,8 +102,19 @@ func (n *node) call(m wire.Message) wire.Message {
 // learn teaches an address of a.test and returns its identity in the kernel.
 func (n *node) learn(text string) int {
 	addr := netip.MustParseAddr(text)
-	n.call(wire.Message{Learn: &wire.Answer{Names: []string{"a.test"}, Addrs: []netip.Addr{addr}}})
-	entry, _ := n.names.Get(addr)
+	n.call(wire.Message{Learn: answerWith(addr)})
+	return n.identity(asker, addr)
+}
+
+// asker is the endpoint whose queries the tests answer.
+const asker = 1
+
+func answerWith(addr netip.Addr) *wire.Answer {
+	return &wire.Answer{Endpoint: asker, Server: netip.MustParseAddrPort("192.0.2.53:53"), Names: []string{"a.test"}, Addrs: []netip.Addr{addr}}
+}
+
+func (n *node) identity(endpoint uint16, addr netip.Addr) int {
+	entry, _ := n.names.Get(podnamesmap.NewKey(endpoint, 0, addr))
 	return int(entry.Identity)
 }
 
@@ -147,7 +169,7 @@ func TestTheNextProxyGoesOnWithoutTheAgent(t *testing.T) {
 	second.Process.Kill()
 	second.Wait()
 	require.Zero(t, n.listeners())
-	require.NoError(t, os.WriteFile(filepath.Join(n.dir, namesFile), []byte("{damaged"), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(n.dir, answersFile), []byte("{damaged"), 0o600))
 	n.start()
 	require.Equal(t, 4, n.learn("192.0.2.2"))
 	all, _ := n.names.Dump()
@@ -159,6 +181,44 @@ func TestTheNextProxyGoesOnWithoutTheAgent(t *testing.T) {
 	require.NotContains(t, n.listeners(), uint64(0))
 	last.Process.Signal(syscall.SIGTERM)
 	require.NoError(t, last.Wait())
+}
+
+func TestAnAnswerBeforeTheFirstPolicyIsLearnedWithIt(t *testing.T) {
+	n := newNode(t, testutils.Kernel(t))
+	n.start()
+	addr := netip.MustParseAddr("192.0.2.1")
+	c, err := net.Dial("unix", n.socket)
+	require.NoError(t, err)
+	defer c.Close()
+	require.NoError(t, wire.NewConn(c).Send(wire.Message{Learn: answerWith(addr)})) // as a draining proxy does
+
+	n.call(withName)
+	require.Eventually(t, func() bool { return n.identity(asker, addr) == 4 }, time.Minute, 10*time.Millisecond)
+}
+
+func TestStoredAnswersOfTheWholeNodeGoToThePodsThatSelectThem(t *testing.T) {
+	n := newNode(t, testutils.Kernel(t))
+	boot, err := bpf.BootID()
+	require.NoError(t, err)
+	addr := netip.MustParseAddr("192.0.2.1")
+	expires := namesmap.Now() + 3600
+	former := &proxy{options: options{stateDir: n.dir}, log: slog.New(slog.DiscardHandler), boot: boot}
+	former.save(policyFile, withName.Policy)
+	former.save(namesFile, []podnames.NodeRecord{{Name: "a.test", Addr: addr, TTL: 3600, Seen: namesmap.Now(), Expires: expires}})
+	require.NoError(t, n.nodeWide.Put(map[netip.Addr]namesmap.Entry{addr: {Identity: 4, Expires: expires}}))
+
+	n.start()
+	n.call(withName)
+	n.start() // the answers outlive a proxy that got no Trust
+	_, open := n.nodeWide.Get(addr)
+	require.True(t, open)
+
+	trust := wire.Trust{Clients: []wire.Client{{Endpoint: 1, Selectors: []types.NameMatch{"a.test"}}, {Endpoint: 2}}}
+	require.Empty(t, n.call(wire.Message{Trust: &trust}).Ack.Error)
+	require.Equal(t, 4, n.identity(1, addr))
+	require.Zero(t, n.identity(2, addr))
+	_, open = n.nodeWide.Get(addr)
+	require.False(t, open)
 }
 
 func TestTheStatusSaysWhichProblemsAFormerAgentHasGot(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/internal/proxy/podnames"
 	"github.com/weirnet/weir/internal/stored/formats"
-	"github.com/weirnet/weir/pkg/proxy/names"
 	"github.com/weirnet/weir/pkg/proxy/wire"
 )
 
@@ -19,8 +19,13 @@ func TestReleasedStateOpensWhole(t *testing.T) {
 		p := &proxy{options: options{stateDir: f.Path("run/state/proxy")}, log: slog.New(slog.DiscardHandler), boot: f.BootID()}
 		policy, _ := load[wire.Policy](p, policyFile)
 		f.RequireRewritten("run/state/proxy/policy.json", func() error { p.save(policyFile, policy); return nil })
-		records, _ := load[[]names.Record](p, namesFile)
-		f.RequireRewritten("run/state/proxy/names.json", func() error { p.save(namesFile, records); return nil })
+	})
+
+	const name = "run/state/proxy/names.json"
+	formats.EachWith(t, name, func(t *testing.T, f formats.Fixture) {
+		p := &proxy{options: options{stateDir: f.Path("run/state/proxy")}, log: slog.New(slog.DiscardHandler), boot: f.BootID()}
+		records, _ := load[[]podnames.NodeRecord](p, namesFile)
+		f.RequireRewritten(name, func() error { p.save(namesFile, records); return nil })
 	})
 }
 

@@ -18,14 +18,11 @@ import (
 	"github.com/weirnet/weir/internal/proxy/tlsproxy"
 	"github.com/weirnet/weir/internal/proxy/tunnels"
 	"github.com/weirnet/weir/pkg/maps/flowmap"
-	"github.com/weirnet/weir/pkg/maps/lxcmap"
-	"github.com/weirnet/weir/pkg/maps/namesmap"
 	"github.com/weirnet/weir/pkg/maps/proxymap"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/proxy/dns"
 	"github.com/weirnet/weir/pkg/proxy/guard"
 	"github.com/weirnet/weir/pkg/proxy/http"
-	"github.com/weirnet/weir/pkg/proxy/names"
 	"github.com/weirnet/weir/pkg/proxy/socket"
 	"github.com/weirnet/weir/pkg/proxy/wire"
 )
@@ -47,7 +44,6 @@ type proxy struct {
 	log   *slog.Logger
 	boot  string
 	guard *guard.Guard
-	names *names.Table
 	http  *http.Server
 	dns   *dns.Server
 	tls   tlsproxy.Server
@@ -73,20 +69,20 @@ type proxy struct {
 	agent atomic.Pointer[wire.Conn] // nil: away
 	wants chan []types.NameMatch
 
-	// owner is read-locked for each write to weir_names or the state directory, and locked to end active.
+	// owner is read-locked for each write to the maps of names or the state directory, and locked to end active.
 	owner      sync.RWMutex
 	active     context.Context
 	deactivate func()
-	applying   sync.Mutex     // one policy at a time
-	saved      []names.Record // as in the file
+	applying   sync.Mutex // one policy at a time
 
 	// See answers.go.
-	pods       atomic.Pointer[podTable] // nil: answers count for all pods
-	switching  sync.RWMutex             // read-locked to learn, and locked to change pods
-	saving     sync.Mutex               // guards saved, and the files of answers
-	policy     wire.Policy              // as stored; applying guards it and the next two
-	unopened   *podnames.State          // waits for the agent, because no policy was stored
-	endpoints  *lxcmap.Config
+	kernel     answerMaps
+	pods       atomic.Pointer[podnames.Table] // nil until a policy is known
+	opened     chan struct{}                  // closed when pods is set
+	unopened   podnames.State                 // waits for that; applying guards it and trusted
+	trusted    bool                           // the first Trust has taken over nodeWide
+	saving     sync.Mutex                     // guards answersFile
+	nodeWide   []podnames.NodeRecord          // changed only under both applying and saving
 	wantsTrust chan struct{}
 	started    time.Time
 }
@@ -99,7 +95,7 @@ func run(ctx context.Context, o options, log *slog.Logger) error {
 	}
 	connections, queries := int(min(maxConnections, files.Cur/3)), int(min(maxQueries, files.Cur/6))
 	p := &proxy{
-		options: o, log: log, wants: make(chan []types.NameMatch, 1024), wantsTrust: make(chan struct{}, 1),
+		options: o, log: log, wants: make(chan []types.NameMatch, 1024), wantsTrust: make(chan struct{}, 1), opened: make(chan struct{}),
 		connections: guard.NewQuota(connections), requests: guard.NewQuota(maxRequests), queries: guard.NewQuota(queries),
 	}
 	p.active, p.deactivate = context.WithCancel(context.Background())
@@ -130,7 +126,7 @@ func (p *proxy) start() error {
 		return fmt.Errorf("%w; start the newer weir-proxy, or remove the file", err)
 	}
 	rows, rowsErr := flowmap.Open(p.root)
-	named, namesErr := namesmap.Open(p.root)
+	namesErr := p.openAnswerMaps()
 	chosen, chosenErr := proxymap.Open(p.root)
 	if err := errors.Join(rowsErr, namesErr, chosenErr); err != nil {
 		return fmt.Errorf("open the agent's maps: %w; use the agent's --bpf-root and the same version", err)
@@ -154,7 +150,7 @@ func (p *proxy) start() error {
 	}
 	p.controlFile, _ = os.Stat(p.socket) // if it is gone already, any later file is a successor's
 	p.started = time.Now()
-	if err := p.loadAnswers(named); err != nil {
+	if err := p.loadAnswers(); err != nil {
 		return err
 	}
 	p.attachGate()

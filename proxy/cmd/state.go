@@ -17,7 +17,7 @@ import (
 
 const (
 	policyFile  = "policy.json"
-	namesFile   = "names.json"
+	namesFile   = "names.json" // only read: releases up to 0.7.0 wrote it
 	answersFile = "answers.json"
 
 	stateVersion = 1 // of all files, which do not name it

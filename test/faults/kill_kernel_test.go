@@ -96,7 +96,7 @@ var stages = []stage{
 	}, rare: [][]string{
 		{"reboot", "add 0", "add 1", "add 2", "policy dns b egress a 53", "unpolicy dns"},
 	}},
-	{name: "files of the proxy", steps: []string{"rename run/state/proxy/policy.json", "rename run/state/proxy/names.json", "rename run/state/proxy/answers.json"},
+	{name: "files of the proxy", steps: []string{"rename run/state/proxy/policy.json", "rename run/state/proxy/answers.json"},
 		start: startResolver, setup: []string{"resolve"}, end: []string{"unpolicy dns", "reboot"}, scenes: [][]string{
 			{"resolve", "stop-proxy", "kill"}, // an agent waits longer after each end of its proxy
 		}},

@@ -23,7 +23,6 @@ import (
 	"github.com/weirnet/weir/pkg/kvstore"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/proxy"
-	"github.com/weirnet/weir/pkg/proxy/names"
 	"github.com/weirnet/weir/pkg/proxy/wire"
 	"github.com/weirnet/weir/pkg/store"
 	"github.com/weirnet/weir/test/kube/apiserver"
@@ -194,6 +193,17 @@ func (r resolver) check() error {
 	if err != nil || *r.stopped == 0 {
 		return err
 	}
-	var learned struct{ Content []names.Record }
-	return cmp.Or(r.readState("run/state/proxy/names.json", &learned), errIf(len(learned.Content) != 1, "the proxy has saved the names %v", learned.Content), r.perform([]string{"resolve"}))
+	var answers struct {
+		Content struct {
+			Clients []struct{ Records map[string]any }
+		}
+	}
+	err = r.readState("run/state/proxy/answers.json", &answers)
+	learned := map[string]bool{}
+	for _, client := range answers.Content.Clients {
+		for address := range client.Records {
+			learned[address] = true
+		}
+	}
+	return cmp.Or(err, errIf(len(learned) != 1, "the proxy has saved the addresses %v", learned), r.perform([]string{"resolve"}))
 }

@@ -79,6 +79,9 @@ func recordOrCompare(t *testing.T, folder string, files map[string][]byte) {
 	releases := box.Releases(t)
 	last := formats.Open(t, releases[len(releases)-1]).Sub(folder)
 	for _, name := range last.Names("") {
+		if name == "run/state/proxy/names.json" { // answers.json has the same answers, and the last release reads that
+			continue
+		}
 		for _, field := range fieldsOf(t, name, last.Original(name)) {
 			assert.True(t, stored[field], "%s is no longer stored", field)
 		}
@@ -172,7 +175,7 @@ func playScene(t *testing.T, env *testutils.Env, bin string) map[string][]byte {
 	s.kubectl("---\n"+journaledPolicy, "create", "-f", "-")
 	for name, word := range map[string]string{
 		"run/state/proxy/policy.json": "keepLatest",
-		"run/state/proxy/names.json":  "rates", "run/state/remote-pods.json": "shop/db", "flows.jsonl": "rates",
+		"run/state/remote-pods.json":  "shop/db", "flows.jsonl": "rates",
 		"run/state/proxy/answers.json": "rates", "run/state/outside/health-checks.json": "32000", "data/address-history.json": "shop/web",
 		"data/encryption/peers.json": "n2", "data/sources/index.journal": "journaled", "data/host-policy-boot.json": "peers",
 		"data/identities.json": "\n{", "data/host-policy.json": "graceEnds", "data/api-server/store.json": "resourceVersion",

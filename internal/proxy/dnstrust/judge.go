@@ -15,9 +15,8 @@ import (
 
 // Pod is a pod of the node.
 type Pod struct {
-	wire.Client                           // without Selectors and Pending
-	Policy         *policy.SelectorPolicy // nil: not known now. Pods of a group should share it
-	FormerPrograms bool                   // a former agent attached its programs
+	wire.Client                        // without Selectors and Pending
+	Policy      *policy.SelectorPolicy // nil: not known now. Pods of a group should share it
 }
 
 // Judge is safe for concurrent use. All fields are required.
@@ -48,7 +47,6 @@ func (j *Judge) Trust(resolvers []wire.Resolver) *wire.Trust {
 			groups[pod.Policy] = append(groups[pod.Policy], pod.Endpoint)
 		}
 		trust.Clients = append(trust.Clients, pod.Client)
-		trust.FormerPrograms = trust.FormerPrograms || pod.FormerPrograms
 	}
 
 	for _, r := range resolvers {

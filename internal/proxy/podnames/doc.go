@@ -11,7 +11,7 @@
 // # Neighbours
 //
 // proxy/cmd calls the Table. In the agent, internal/proxy/dnstrust judges servers, and pkg/fqdn numbers
-// sets of selectors. pkg/proxy/names is the node-wide table for the programs of older agents.
+// sets of selectors.
 //
 // # Rules
 //

@@ -130,21 +130,28 @@ func (t *Table) shareAll() {
 	t.shareLive(to)
 }
 
+// NodeRecord says that a name had an address, as releases up to 0.7.0 stored it for a whole node.
+type NodeRecord struct {
+	Name    string     `json:"name"`
+	Addr    netip.Addr `json:"addr"`
+	TTL     uint32     `json:"ttl"`
+	Seen    uint32     `json:"seen"`
+	Expires uint32     `json:"expires"`
+}
+
 // Import gives each pod the records of a node-wide table that it selects, so that it can keep
 // them by using them. Their servers are not known.
-func (t *Table) Import(names []wire.Name) {
+func (t *Table) Import(records []NodeRecord) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	boot := bootTime(t.config.Now())
-	for _, n := range names {
-		r := record{
-			Names:   []string{n.Name},
-			Copy:    true,
-			TTL:     uint32(n.TTL / time.Second),
-			Seen:    uint32(n.Seen.Unix() - boot),
-			Expires: uint32(n.Expires.Unix() - boot),
+	t.unsaved = t.unsaved || len(records) > 0 // the caller stores them beside the State, and has to drop them
+	for _, n := range records {
+		if n.Expires <= t.config.Now() {
+			continue
 		}
+
+		r := record{Names: []string{n.Name}, Copy: true, TTL: n.TTL, Seen: n.Seen, Expires: n.Expires}
 		r.selectors = t.sets.matching(&r)
 		for _, c := range t.clients {
 			if c.selectsAny(r.selectors) {

@@ -162,6 +162,13 @@ func (t *Table) SetPolicy(p wire.Policy) {
 	t.numbered = make(chan struct{})
 }
 
+// Selects reports whether a selector matches a canonical name.
+func (t *Table) Selects(name string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.sets.matching(&record{Names: []string{name}})) > 0
+}
+
 // Clean removes the records that have a matching name, with their addresses. It returns these
 // addresses, once for each pod.
 func (t *Table) Clean(match types.NameMatch) (addrs []netip.Addr, err error) {

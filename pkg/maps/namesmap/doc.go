@@ -6,7 +6,7 @@
 //
 // # Neighbours
 //
-// Written by weir-proxy alone; read by bpf/lib/names.h and by pkg/proxy.
+// Written by a weir-proxy of 0.7.0, and emptied by its successor; read by bpf/lib/names.h and by pkg/proxy.
 //
 // # Rules
 //

@@ -63,8 +63,7 @@ func (m trustNeeds) pods() (pods []dnstrust.Pod) {
 		}
 
 		pod := dnstrust.Pod{
-			Client:         wire.Client{Endpoint: row.ID, IfIndex: uint32(row.IfIndex), Namespace: row.Pod.Namespace, Name: row.Pod.Name},
-			FormerPrograms: row.Restored && !row.Built(),
+			Client: wire.Client{Endpoint: row.ID, IfIndex: uint32(row.IfIndex), Namespace: row.Pod.Namespace, Name: row.Pod.Name},
 		}
 		if row.Enforces() && row.LabelsInForce == row.LabelRevision {
 			group := row.PolicyGroup()

@@ -20,7 +20,7 @@ type Message struct {
 	ListNames bool    `json:"listNames,omitempty"` // the reply has Names, which may be empty
 	SendLog   bool    `json:"sendLog,omitempty"`   // the reply is empty, and comes after the queued access records
 
-	// From the agent, if Hello has PerPod.
+	// From the agent, about the answers of DNS servers.
 	ListResolvers bool            `json:"listResolvers,omitempty"` // the reply has Resolvers
 	Trust         *Trust          `json:"trust,omitempty"`         // the reply has Ack
 	ListExpired   bool            `json:"listExpired,omitempty"`   // the reply has Names
@@ -52,7 +52,7 @@ type Hello struct {
 	PID      int    `json:"pid"` // in the proxy's own pid namespace
 	Version  string `json:"version"`
 	Build    string `json:"build,omitempty"` // the value of --build
-	// PerPod says that the proxy can keep DNS answers for each pod.
+	// PerPod is always set. An agent of 0.7.0 sends no Trust without it.
 	PerPod bool `json:"perPod,omitempty"`
 }
 
@@ -64,7 +64,7 @@ type Policy struct {
 	DNS      DNSConfig                     `json:"dns"`
 	// LogQuery keeps the query string in the path of an Access.
 	LogQuery bool `json:"logQuery,omitempty"`
-	// PerPod says that the agent sends Trust. Without it, DNS answers count for all pods.
+	// PerPod says that the agent sends Trust. In a stored policy it says that the answers are stored for each pod.
 	PerPod bool `json:"perPod,omitempty"`
 }
 

@@ -40,6 +40,4 @@ type Client struct {
 type Trust struct {
 	Clients   []Client   `json:"clients"` // all
 	Resolvers []Resolver `json:"resolvers"`
-	// FormerPrograms means that a pod may have programs which read only weir_names.
-	FormerPrograms bool `json:"formerPrograms,omitempty"`
 }
