@@ -6,6 +6,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/weirnet/weir/internal/offline/yamledit"
 	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/spell"
 )
@@ -60,7 +61,7 @@ func emptyFileError(name string) error {
 
 // onlyComments reports whether YAML has nothing but comments and separators.
 func onlyComments(text []byte) bool {
-	for line := range strings.Lines(strings.TrimPrefix(string(text), "\ufeff")) {
+	for line := range strings.Lines(string(yamledit.UTF8(text))) {
 		line = strings.TrimSpace(strings.TrimPrefix(line, "---"))
 		if line != "" && line[0] != '#' {
 			return false

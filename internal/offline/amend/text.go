@@ -8,7 +8,6 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding"
-	"golang.org/x/text/encoding/unicode"
 
 	"github.com/weirnet/weir/internal/offline/yamledit"
 	"github.com/weirnet/weir/pkg/policy/k8s"
@@ -38,9 +37,9 @@ var separator = regexp.MustCompile(`^---[ \t]*(#.*)?\r?\n?$`)
 
 // newFile returns nil for what cannot be edited as plain text.
 func newFile(path string, raw []byte) *file {
-	f := &file{path: path, read: raw, encoding: encodingOf(raw)}
-	text, err := f.encoding.NewDecoder().Bytes(raw)
-	if err != nil || !utf8.Valid(text) || isTemplate(text) {
+	f := &file{path: path, read: raw, encoding: yamledit.EncodingOf(raw)}
+	text := yamledit.UTF8(raw)
+	if !utf8.Valid(text) || isTemplate(text) {
 		return nil
 	}
 
@@ -53,18 +52,6 @@ func newFile(path string, raw []byte) *file {
 		return nil
 	}
 	return f
-}
-
-func encodingOf(raw []byte) encoding.Encoding {
-	switch {
-	case bytes.HasPrefix(raw, []byte("\xff\xfe")):
-		return unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM)
-	case bytes.HasPrefix(raw, []byte("\xfe\xff")):
-		return unicode.UTF16(unicode.BigEndian, unicode.ExpectBOM)
-	case bytes.HasPrefix(raw, []byte("\ufeff")):
-		return unicode.UTF8BOM
-	}
-	return encoding.Nop
 }
 
 func isTemplate(text []byte) bool {

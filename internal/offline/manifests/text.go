@@ -4,19 +4,7 @@ import (
 	"bytes"
 	"path/filepath"
 	"slices"
-
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 )
-
-// UTF8 decodes a text that begins with a byte order mark, and returns any other as it is.
-func UTF8(text []byte) []byte {
-	decoded, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), text)
-	if err != nil {
-		return text
-	}
-	return decoded
-}
 
 // ASCII makes the words of a UTF-16 text searchable.
 func ASCII(text []byte) []byte {

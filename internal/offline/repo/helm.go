@@ -21,6 +21,7 @@ import (
 	"helm.sh/helm/v4/pkg/ignore"
 
 	"github.com/weirnet/weir/internal/offline/manifests"
+	"github.com/weirnet/weir/internal/offline/yamledit"
 )
 
 const (
@@ -402,7 +403,7 @@ func (f *chartFiles) list(dir, prefix string, rules *ignore.Rules) (out []*archi
 			f.leave()
 		} else {
 			text, err = f.read(file)
-			found = append(found, &archive.BufferedFile{Name: name, Data: manifests.UTF8(text)})
+			found = append(found, &archive.BufferedFile{Name: name, Data: yamledit.UTF8(text)})
 		}
 
 		f.bytes += max(len(text), 4096)

@@ -15,6 +15,7 @@ import (
 	"sigs.k8s.io/kustomize/api/types"
 
 	"github.com/weirnet/weir/internal/offline/manifests"
+	"github.com/weirnet/weir/internal/offline/yamledit"
 )
 
 // givenValues returns the values that the user gives to every chart.
@@ -241,7 +242,7 @@ func withNullsAsText(value any) any {
 
 // parseValues merges all documents of a file, as Helm 4 does.
 func parseValues(text []byte) (map[string]any, error) {
-	return loader.LoadValues(bytes.NewReader(manifests.UTF8(text)))
+	return loader.LoadValues(bytes.NewReader(yamledit.UTF8(text)))
 }
 
 // parseFirstDocument reads values as Flux does, also with Helm 4.

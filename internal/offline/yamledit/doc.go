@@ -2,6 +2,7 @@
 //
 // Item adds an item to a list, and makes the list if it is missing. Document adds a document at the end.
 // The new text follows its neighbours in indentation, line ends, and block or flow style. Remove takes an item away.
+// UTF8 decodes a file for every offline reader, and EncodingOf lets an editor write it back as it was.
 //
 // # Neighbours
 //

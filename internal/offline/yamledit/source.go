@@ -10,8 +10,6 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-const byteOrderMark = "\ufeff"
-
 // edit is one way to insert an item. Whether it is right shows when the result is read.
 type edit struct {
 	offset     int

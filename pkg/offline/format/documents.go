@@ -8,7 +8,8 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
-	"golang.org/x/text/encoding/unicode"
+
+	"github.com/weirnet/weir/internal/offline/yamledit"
 )
 
 var (
@@ -23,7 +24,7 @@ var (
 // is returned as it is. If all lines end with CR LF, so do those of the result. UTF-16
 // becomes UTF-8.
 func Format(given []byte) ([]byte, error) {
-	if decoded, err := unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM).NewDecoder().Bytes(given); err == nil && !bytes.ContainsRune(decoded, utf8.RuneError) {
+	if decoded := yamledit.UTF8(given); !utf8.Valid(given) && !bytes.ContainsRune(decoded, utf8.RuneError) {
 		given = decoded
 	}
 	text := bytes.ReplaceAll(given, []byte("\r\n"), []byte("\n"))
