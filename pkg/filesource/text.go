@@ -24,8 +24,7 @@ func (s *Source) PolicyText(id string) (text string, line int) {
 		if d.Line != r.Line || d.Kind != r.Kind || d.Name != r.Name || d.Namespace != "" && r.Namespace != "" && d.Namespace != r.Namespace {
 			continue
 		}
-		lines := strings.SplitAfterN(string(stored), "\n", d.Line)
-		text, _, _ = strings.Cut(lines[len(lines)-1], "\n---")
+		text, _ = k8s.TextAt(stored, d.Line) // an empty text holds no object
 		if alone, err := k8s.Split([]byte(text), r.File); err == nil && len(alone) == 1 && alone[0].Kind == r.Kind && alone[0].Name == r.Name {
 			return strings.TrimRight(text, "\r\n") + "\n", d.Line
 		}

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/url"
 	"path"
-	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -17,6 +16,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/weirnet/weir/cli/internal/kubeapi"
+	"github.com/weirnet/weir/pkg/policy/k8s"
 )
 
 const scriptTimeout = 3 * time.Minute
@@ -83,9 +83,13 @@ func (c *Client) Evict(ctx context.Context, namespace, pod, uid string) error {
 
 // Create implements kubeapi.API.
 func (c *Client) Create(ctx context.Context, namespace, documents string) error {
-	for document := range strings.SplitSeq(documents, "\n---\n") {
+	for _, document := range k8s.Sections([]byte(documents)) {
+		if len(document.Text) == 0 {
+			continue
+		}
+
 		var kind metav1.TypeMeta
-		text, err := yaml.YAMLToJSON([]byte(document))
+		text, err := yaml.YAMLToJSON(document.Text)
 		if err == nil {
 			err = json.Unmarshal(text, &kind)
 		}

@@ -2,7 +2,6 @@ package amend
 
 import (
 	"bytes"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -32,8 +31,6 @@ type part struct {
 	line       int    // where read begins; 0 for a new part
 	deployed   []k8s.Object
 }
-
-var separator = regexp.MustCompile(`^---[ \t]*(#.*)?\r?\n?$`)
 
 // newFile returns nil for what cannot be edited as plain text.
 func newFile(path string, raw []byte) *file {
@@ -67,14 +64,12 @@ func isComment(line []byte) bool { return bytes.HasPrefix(bytes.TrimSpace(line),
 func isBlank(text []byte) bool   { return len(bytes.TrimSpace(text)) == 0 }
 
 // split cuts a text so that each separator is a piece of its own.
-func split(text []byte) [][]byte {
-	pieces := [][]byte{nil}
-	for line := range bytes.Lines(text) {
-		if separator.Match(line) {
-			pieces = append(pieces, line, nil)
-		} else {
-			pieces[len(pieces)-1] = append(pieces[len(pieces)-1], line...)
+func split(text []byte) (pieces [][]byte) {
+	for _, s := range k8s.Sections(text) {
+		if s.Separator != nil {
+			pieces = append(pieces, s.Separator)
 		}
+		pieces = append(pieces, s.Text)
 	}
 	return pieces
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/internal/offline/manifests"
+	"github.com/weirnet/weir/pkg/policy/k8s"
 )
 
 var (
@@ -137,7 +138,7 @@ func settingAt(path string) string {
 func policyText(text []byte) string {
 	var out strings.Builder
 	previous := ""
-	for part := range strings.SplitSeq(commentLine.ReplaceAllString(string(manifests.ASCII(text))+"\n", ""), "\n---") {
+	for part := range k8s.HelmSections(commentLine.ReplaceAllString(string(manifests.ASCII(text))+"\n", "")) {
 		isSchema := strings.Contains(part, "kind: CustomResourceDefinition")
 		isSet := strings.Contains(part, "NetworkSet") // otherKind would take it for a workload
 		if !isSchema && manifests.DefinesPolicy.MatchString(part) && (isSet || manifests.PolicyKindLine.MatchString(part) || !otherKind.MatchString(part)) {

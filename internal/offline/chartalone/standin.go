@@ -14,6 +14,8 @@ import (
 
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
 	"sigs.k8s.io/yaml"
+
+	"github.com/weirnet/weir/pkg/policy/k8s"
 )
 
 const standInPrefix = "unset-"
@@ -72,7 +74,7 @@ func (p Policy) ID() string {
 
 // policiesIn returns the policies of a rendered text, and says which ports and addresses in them are made up.
 func policiesIn(text string) (policies []Policy, madeUp []string, err error) {
-	for part := range strings.SplitSeq("\n"+strings.TrimSpace(text), "\n---") {
+	for part := range k8s.HelmSections(strings.TrimSpace(text)) {
 		if !policyKind.MatchString(part) {
 			continue
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/weirnet/weir/pkg/flow"
 	"github.com/weirnet/weir/pkg/hubble/wire"
 	"github.com/weirnet/weir/pkg/policy/explain"
+	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
@@ -78,13 +79,7 @@ func (r *reading) peer(p explain.Peer) flow.Peer {
 // policyWithText adds the document that begins at the policy's line, if that is in a file.
 func (r *reading) policyWithText(at types.Resource) *flowv1.Policy {
 	p := &flowv1.Policy{Kind: at.Kind, Namespace: at.Namespace, Name: at.Name, File: wire.Printable(at.File), Line: uint32(at.Line)}
-	text := r.texts[at.File]
-	if text == "" || at.Line < 1 {
-		return p
-	}
-
-	if lines := strings.SplitN(text, "\n", at.Line); len(lines) == at.Line {
-		document, _, _ := strings.Cut(lines[at.Line-1], "\n---")
+	if document, ok := k8s.TextAt([]byte(r.texts[at.File]), at.Line); ok {
 		p.Yaml = strings.ToValidUTF8(document, "?")
 		p.YamlLine = p.Line
 	}

@@ -22,6 +22,7 @@ import (
 
 	"github.com/weirnet/weir/internal/offline/manifests"
 	"github.com/weirnet/weir/internal/offline/yamledit"
+	"github.com/weirnet/weir/pkg/policy/k8s"
 )
 
 const (
@@ -224,12 +225,12 @@ func (c *cluster) noteAbsent(dir, release string, ch *chart.Chart, values map[st
 	}
 }
 
-// parseRendered splits a text as Helm does, which needs no line break after a separator.
+// parseRendered returns the objects in the output of a template.
 func parseRendered(text, file string) (out []*object, err error) {
 	if len(text) > maxFileBytes {
 		return nil, fmt.Errorf("the template gives more than %d MiB", maxFileBytes>>20)
 	}
-	for part := range strings.SplitSeq("\n"+strings.TrimSpace(text), "\n---") {
+	for part := range k8s.HelmSections(strings.TrimSpace(text)) {
 		objects, err := parse([]byte(part+"\n"), file)
 		if err != nil {
 			return nil, err

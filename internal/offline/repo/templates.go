@@ -12,6 +12,7 @@ import (
 	"helm.sh/helm/v4/pkg/engine"
 
 	"github.com/weirnet/weir/internal/offline/manifests"
+	"github.com/weirnet/weir/pkg/policy/k8s"
 )
 
 var (
@@ -64,7 +65,7 @@ func canLeaveOut(t *common.File) bool {
 		return true
 	}
 
-	for part := range strings.SplitSeq(string(t.Data), "\n---") {
+	for part := range k8s.HelmSections(string(t.Data)) {
 		if !literalKind.MatchString(part) && insertsText.MatchString(part) {
 			return false
 		}

@@ -10,15 +10,11 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/weirnet/weir/internal/offline/yamledit"
+	"github.com/weirnet/weir/pkg/policy/k8s"
 )
 
-var (
-	// separator is a line between two documents, up to its comment. YAML forbids such a line
-	// inside a value.
-	separator = regexp.MustCompile(`^---(?:[ \t]*(?:\n|$)|[ \t]+(#))`)
-	// helmHeader is the comment with which Helm starts a document.
-	helmHeader = regexp.MustCompile(`^(?:# Source: .*\n)+`)
-)
+// helmHeader is the comment with which Helm starts a document.
+var helmHeader = regexp.MustCompile(`^(?:# Source: .*\n)+`)
 
 // Format returns the canonical form of a text of YAML documents. A text without a document
 // is returned as it is. If all lines end with CR LF, so do those of the result. UTF-16
@@ -39,8 +35,10 @@ func Format(given []byte) ([]byte, error) {
 		return given, nil
 	}
 	var parts [][]byte
-	for _, part := range split(text) {
-		if part, err = formatPart(part); err != nil {
+	for _, s := range k8s.Sections(text) { // one by one, so that no comment can move to another document
+		comment := bytes.TrimLeft(s.Separator, "- \t\r\n")
+		part, err := formatPart(slices.Concat(comment, s.Text))
+		if err != nil {
 			return nil, err
 		}
 		if len(part) > 0 {
@@ -52,18 +50,6 @@ func Format(given []byte) ([]byte, error) {
 		out = bytes.ReplaceAll(out, []byte("\n"), []byte("\r\n"))
 	}
 	return out, nil
-}
-
-// split cuts a text at its separators, so that no comment can move to another document.
-func split(text []byte) [][]byte {
-	parts := [][]byte{nil}
-	for line := range bytes.Lines(text) {
-		if m := separator.FindSubmatch(line); m != nil {
-			parts, line = append(parts, nil), line[len(m[0])-len(m[1]):]
-		}
-		parts[len(parts)-1] = append(parts[len(parts)-1], line...)
-	}
-	return parts
 }
 
 // formatPart formats the text between two separators. Comments without an object stay. An
