@@ -120,10 +120,8 @@ func (q *DeleteQueue) Drain(ctx context.Context, del func(context.Context, v1.Qu
 // Retry repeats the requests that Drain has left, with pauses of a second to a minute, until none
 // is left or ctx ends.
 func (q *DeleteQueue) Retry(ctx context.Context, del func(context.Context, v1.QueuedDelete) error) {
-	for pause := time.Second; ; pause = min(2*pause, time.Minute) {
-		if !wait.Sleep(ctx, pause) {
-			return
-		}
+	pauses := wait.Backoff{First: time.Second, Limit: time.Minute}
+	for pauses.Sleep(ctx) {
 		if res, err := q.Drain(ctx, del, func() {}); err == nil && res.Failed == 0 {
 			return
 		}

@@ -87,7 +87,8 @@ func (t *Turn) needIdentity(reason string) {
 // its newest labels, or is deleted.
 func (e *Endpoint) resolveIdentity() {
 	defer e.workers.Done()
-	for pause := identityRetryMin; ; pause = min(2*pause, identityRetryMax) {
+	pauses := wait.Backoff{First: identityRetryMin, Limit: identityRetryMax}
+	for {
 		row := e.Row()
 		var id *identity.Identity
 		err := e.Pass(regeneration.StationIdentity, "", func() (err error) {
@@ -99,12 +100,13 @@ func (e *Endpoint) resolveIdentity() {
 			if done || err != nil {
 				return
 			}
-			pause = identityRetryMin // the labels changed meanwhile: ask again at once
+			pauses.Reset() // the labels changed meanwhile: ask again at once
 			continue
 		}
 		if e.alive.Err() != nil {
 			return
 		}
+		pause := pauses.Next()
 		e.Note(TopicOther, SeverityWarning, "%v; next attempt in %s", err, pause)
 		if e.Update(func(t *Turn) { t.Row.Reason = err.Error() }) != nil || !wait.Sleep(e.alive, pause) {
 			return

@@ -14,6 +14,7 @@ import (
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/maps/ipcachemap"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // realized is the state of a prefix after the work of the worker.
@@ -170,7 +171,7 @@ func (c *IPCache) Prune() {
 // run makes a round after every change. Failed changes are tried again after a separate,
 // growing delay, so that other changes need not wait for them.
 func (c *IPCache) run(ctx context.Context) {
-	wait := c.cfg.RetryMin
+	pauses := wait.Backoff{First: c.cfg.RetryMin, Limit: c.cfg.RetryMax}
 	var again <-chan time.Time // nil: nothing failed
 	for {
 		select {
@@ -186,15 +187,16 @@ func (c *IPCache) run(ctx context.Context) {
 			return
 		}
 		if err == nil {
-			wait, again = c.cfg.RetryMin, nil
+			pauses.Reset()
+			again = nil
 			continue
 		}
 		if again != nil {
 			continue
 		}
-		c.cfg.Logger.Warn("Some addresses could not be written into the kernel; trying again", "error", err, "after", wait)
-		again = time.After(wait)
-		wait = min(2*wait, c.cfg.RetryMax)
+		pause := pauses.Next()
+		c.cfg.Logger.Warn("Some addresses could not be written into the kernel; trying again", "error", err, "after", pause)
+		again = time.After(pause)
 	}
 }
 

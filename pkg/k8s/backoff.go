@@ -12,8 +12,8 @@ import (
 // backoff makes the pauses between attempts: from 200 ms to 3 s, so that the agent is back
 // soon after the server. The zero value is ready to use.
 type backoff struct {
-	pause time.Duration
-	ended time.Time
+	pauses wait.Backoff
+	ended  time.Time
 }
 
 // wait pauses, and reports false if ctx has ended.
@@ -32,13 +32,13 @@ func (b *backoff) waitToResume(ctx context.Context, err error) {
 // least as long as it asks.
 func (b *backoff) waitAfter(ctx context.Context, err error) bool {
 	if time.Since(b.ended) > 2*oneTimeout { // the last attempt worked for a while
-		b.pause = 0
+		b.pauses.Reset()
 	}
-	limit := 3 * time.Second
+	b.pauses.First, b.pauses.Limit = 200*time.Millisecond, 3*time.Second
 	if status := statusOf(err); isThrottled(status) || status == http.StatusGatewayTimeout {
-		limit = 30 * time.Second
+		b.pauses.Limit = 30 * time.Second
 	}
-	b.pause = min(max(2*b.pause, 200*time.Millisecond), limit)
+	pause := b.pauses.Next()
 	defer func() { b.ended = time.Now() }()
-	return wait.Sleep(ctx, min(retryAfter(err), time.Minute)+b.pause-rand.N(b.pause/3))
+	return wait.Sleep(ctx, min(retryAfter(err), time.Minute)+pause-rand.N(pause/3))
 }

@@ -209,7 +209,7 @@ func (m *Manager) update(change func()) {
 
 // Run works until ctx ends, and leaves the proxy running then.
 func (m *Manager) Run(ctx context.Context) {
-	var backoff time.Duration
+	pauses := wait.Backoff{First: 100 * time.Millisecond, Limit: maxBackoff}
 	for adopt := m.cfg.Host.Used(); ctx.Err() == nil; adopt = false {
 		needed := len(m.cfg.Sets()) > 0
 		if !needed && !adopt {
@@ -228,19 +228,16 @@ func (m *Manager) Run(ctx context.Context) {
 		}
 		m.cfg.Logger.Warn("No connection to the proxy; the agent tries again", "error", err)
 		if time.Since(began) > maxBackoff {
-			backoff = 0
+			pauses.Reset()
 		}
 		if errors.Is(err, errSilent) { // the attempt has waited already, and a proxy that wakes up needs its rules
-			backoff = min(backoff, time.Second)
+			pauses.Last = min(pauses.Last, time.Second)
 		}
-		if backoff > 0 || !errors.Is(err, errEnded) { // a hand-over ends the connection too
+		if pauses.Last > 0 || !errors.Is(err, errEnded) { // a hand-over ends the connection too
 			m.update(func() { m.failure = err })
 		}
-		select {
-		case <-time.After(backoff):
-		case <-ctx.Done():
-		}
-		backoff = min(max(2*backoff, 100*time.Millisecond), maxBackoff)
+		wait.Sleep(ctx, pauses.Last) // the first failure costs no pause
+		pauses.Next()
 	}
 }
 

@@ -2,7 +2,8 @@
 //
 // # What
 //
-// Sleep ends early with its context. Beat aligns periodic work. Signal never blocks.
+// Sleep ends early with its context. Backoff doubles the pauses between attempts.
+// Beat aligns periodic work. Signal never blocks.
 //
 // # Neighbours
 //

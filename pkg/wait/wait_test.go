@@ -37,3 +37,17 @@ func TestBeatsCoincideWheneverTheyStart(t *testing.T) {
 		require.Equal(t, time.Second, (<-Beat(time.Second)).Sub(begun), "a beat is not given twice")
 	})
 }
+
+func TestPausesDoubleUpToTheLimitUntilAReset(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pauses := Backoff{First: time.Second, Limit: 5 * time.Second}
+		for _, seconds := range []time.Duration{1, 2, 4, 5, 5} {
+			begun := time.Now()
+			require.True(t, pauses.Sleep(t.Context()))
+			require.Equal(t, seconds*time.Second, time.Since(begun))
+		}
+
+		pauses.Reset()
+		require.Equal(t, time.Second, pauses.Next())
+	})
+}

@@ -43,21 +43,21 @@ func (a *Adopter) Run(ctx context.Context, applyModes func(context.Context) erro
 		})
 	})
 
-	for pause := shortestPause; wait.Sleep(ctx, shortestPause); {
+	pauses := wait.Backoff{First: shortestPause, Limit: longestPause}
+	for wait.Sleep(ctx, shortestPause) {
 		err := a.adoptAll(ctx)
 		_ = applyModes(ctx) // it warns and retries by itself
 		a.warnUnfinished(err)
 
 		var retry <-chan time.Time
 		if err != nil || len(a.unmanagedSince) > 0 {
-			retry = time.After(pause)
+			retry = time.After(pauses.Next())
 		}
 		select {
 		case <-ctx.Done():
 		case <-changed:
-			pause = shortestPause
+			pauses.Reset()
 		case <-retry:
-			pause = min(2*pause, longestPause)
 		}
 	}
 	return group.Wait()

@@ -24,7 +24,7 @@ import (
 
 const (
 	interval     = time.Minute
-	maxDoublings = 3                // of the interval, after rounds that failed
+	longestPause = 8 * interval     // after rounds that failed
 	timeout      = 20 * time.Second // of a request
 	exitTimeout  = 3 * time.Second  // of the last round
 	batchRows    = 200              // about 400 KB, while proxies often take 1 MiB
@@ -45,7 +45,7 @@ type Exporter struct {
 	sent      map[history.Key]delivery
 	queue     [][]*history.Row // it outlasts a round, so that a batch that was split is never sent whole again
 	refusal   string           // the reason of the last row that was given up
-	failures  int              // rounds in a row
+	pauses    wait.Backoff     // after rounds that failed in a row
 	notBefore time.Time        // by Retry-After
 }
 
@@ -81,10 +81,10 @@ func (e *Exporter) Run(ctx context.Context) {
 // pause returns the time until the next round, which doubles with each failed one, also if its request is not repeated.
 // It has jitter after a failure, so that the nodes do not return all at once.
 func (e *Exporter) pause() time.Duration {
-	if e.failures == 0 {
+	backoff := e.pauses.Last
+	if backoff == 0 {
 		return interval
 	}
-	backoff := interval << min(e.failures-1, maxDoublings)
 	return max(backoff, time.Until(e.notBefore)) + rand.N(backoff/4)
 }
 
@@ -95,9 +95,11 @@ func (e *Exporter) round(ctx context.Context) {
 		failure = e.sendQueue(ctx)
 	}
 
-	e.failures++
+	e.pauses.First, e.pauses.Limit = interval, longestPause
 	if failure == "" {
-		e.failures = 0
+		e.pauses.Reset()
+	} else {
+		e.pauses.Next()
 	}
 	e.warn(failure)
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 const (
@@ -108,7 +110,8 @@ func (p *Pauses) note(to target, resp *http.Response) {
 
 	next := pause{until: time.Now().Add(asked)}
 	if to.method != http.MethodGet {
-		next.backoff = min(max(2*last.backoff, firstPause), longestPause)
+		pauses := wait.Backoff{First: firstPause, Limit: longestPause, Last: last.backoff}
+		next.backoff = pauses.Next()
 		length := max(asked, next.backoff)
 		next.until = time.Now().Add(length + rand.N(length/4))
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/weirnet/weir/pkg/settings"
 	"github.com/weirnet/weir/pkg/startup"
 	"github.com/weirnet/weir/pkg/upkeep"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // Intervals of periodic tasks.
@@ -125,7 +126,8 @@ func (m swept) unused(ctx context.Context, former *ebpf.Map) (bool, error) {
 // sweep removes the program arrays of former agents, and before them the maps of another
 // size that their programs use. It runs until all endpoints have new programs.
 func sweep(ctx context.Context, m swept) error {
-	for wait := takeOverWait; ctx.Err() == nil; wait = min(2*wait, programsSweep) {
+	pauses := wait.Backoff{First: takeOverWait, Limit: programsSweep}
+	for ctx.Err() == nil {
 		done, err := m.Maps.TakeOver(ctx, m.unused)
 		if done {
 			break
@@ -136,10 +138,7 @@ func sweep(ctx context.Context, m swept) error {
 		if err != nil && ctx.Err() == nil {
 			m.Log.Warn("Maps of a former size are still in use", "error", err)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(wait):
-		}
+		pauses.Sleep(ctx)
 	}
 	m.Start.Every(ctx, programsSweep, func(ctx context.Context) error {
 		_, err := m.Datapath.Sweep(ctx)

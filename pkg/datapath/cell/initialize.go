@@ -24,6 +24,7 @@ import (
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/startup"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // Waits between attempts to initialise the data plane.
@@ -64,11 +65,10 @@ func initialize(ctx context.Context, m initialized) error {
 
 // again repeats the initialisation until it succeeds, and then has the endpoints built.
 func (m initialized) again(ctx context.Context) error {
-	for wait := initMin; ; wait = min(2*wait, initMax) {
-		select {
-		case <-ctx.Done():
+	pauses := wait.Backoff{First: initMin, Limit: initMax}
+	for {
+		if !pauses.Sleep(ctx) {
 			return nil
-		case <-time.After(wait):
 		}
 		err := m.Datapath.Initialize(ctx)
 		if ctx.Err() != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 	"github.com/weirnet/weir/pkg/fault"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
+	"github.com/weirnet/weir/pkg/wait"
 )
 
 // undoTimeout bounds the time in which a failed build undoes its steps.
@@ -29,10 +30,10 @@ type Regenerator struct {
 	workers sync.WaitGroup
 }
 
-// retry counts failures in a row and holds the timer of the next attempt.
+// retry holds the pauses after failures in a row, and the timer of the next attempt.
 type retry struct {
-	failures int
-	timer    *time.Timer
+	pauses wait.Backoff
+	timer  *time.Timer
 }
 
 // New returns a Regenerator that does nothing before Start.
@@ -147,19 +148,17 @@ func (r *Regenerator) retryLater(e *endpoint.Endpoint, level regeneration.Level,
 	}
 	t := r.retries[e]
 	if t == nil {
-		t = &retry{}
+		t = &retry{pauses: wait.Backoff{First: r.cfg.RetryMin, Limit: r.cfg.RetryMax}}
 		r.retries[e] = t
 	} else {
 		t.timer.Stop()
 	}
-	wait := r.cfg.RetryMin << min(t.failures, 16)
-	wait = min(wait, r.cfg.RetryMax)
-	t.failures++
-	e.Note(endpoint.TopicBPF, endpoint.SeverityWarning, "next attempt in %s", wait)
-	t.timer = time.AfterFunc(wait, func() { e.Retry(level, reason) })
+	pause := t.pauses.Next()
+	e.Note(endpoint.TopicBPF, endpoint.SeverityWarning, "next attempt in %s", pause)
+	t.timer = time.AfterFunc(pause, func() { e.Retry(level, reason) })
 }
 
-// forget resets the count of failures.
+// forget resets the pauses.
 func (r *Regenerator) forget(e *endpoint.Endpoint) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
