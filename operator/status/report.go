@@ -1,15 +1,13 @@
 package status
 
 import (
-	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
-	"fmt"
 	"reflect"
 	"strings"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -19,6 +17,7 @@ import (
 	"k8s.io/client-go/dynamic"
 
 	"github.com/weirnet/weir/internal/egress"
+	kube "github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 )
 
@@ -90,16 +89,20 @@ func setCondition(ctx context.Context, client dynamic.ResourceInterface, o *unst
 }
 
 func createEvent(ctx context.Context, client dynamic.Interface, o *unstructured.Unstructured, c metav1.Condition) error {
-	hash, now := sha256.Sum256([]byte(string(o.GetUID())+c.Message)), time.Now().UTC().Format(time.RFC3339)
-	event := &unstructured.Unstructured{Object: map[string]any{
-		"apiVersion": "v1", "kind": "Event", "metadata": map[string]any{"name": fmt.Sprintf("weir-%x", hash[:12])},
-		"involvedObject": map[string]any{
-			"apiVersion": o.GetAPIVersion(), "kind": o.GetKind(), "namespace": o.GetNamespace(), "name": o.GetName(), "uid": string(o.GetUID()),
-		},
-		"type": "Warning", "reason": c.Reason, "message": c.Message, "source": map[string]any{"component": "weir-operator"},
-		"count": int64(1), "firstTimestamp": now, "lastTimestamp": now,
-	}}
-	_, err := client.Resource(events).Namespace(cmp.Or(o.GetNamespace(), metav1.NamespaceDefault)).Create(ctx, event, metav1.CreateOptions{})
+	event := kube.Event{
+		Key:     string(o.GetUID()) + c.Message,
+		About:   corev1.ObjectReference{APIVersion: o.GetAPIVersion(), Kind: o.GetKind(), Namespace: o.GetNamespace(), Name: o.GetName(), UID: o.GetUID()},
+		Type:    corev1.EventTypeWarning,
+		Reason:  c.Reason,
+		Message: c.Message,
+		Source:  corev1.EventSource{Component: "weir-operator"},
+	}.Object()
+	fields, err := runtime.DefaultUnstructuredConverter.ToUnstructured(&event)
+	if err != nil {
+		return err
+	}
+
+	_, err = client.Resource(events).Namespace(event.Namespace).Create(ctx, &unstructured.Unstructured{Object: fields}, metav1.CreateOptions{})
 	if apierrors.IsAlreadyExists(err) {
 		return nil
 	}

@@ -2,7 +2,6 @@ package denialevents
 
 import (
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -10,11 +9,11 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/internal/history/opendenials"
+	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -156,18 +155,12 @@ func (w *Writer) write(ctx context.Context, notices []notice) {
 }
 
 func newEvent(pod *workload.Pod, text string) corev1.Event {
-	now := metav1.Now()
-	hash := sha256.Sum256(fmt.Append(nil, pod.UID, text, now.Truncate(window).Unix()))
-
-	return corev1.Event{
-		ObjectMeta:     metav1.ObjectMeta{Namespace: pod.Namespace, Name: fmt.Sprintf("weir-%x", hash[:12])},
-		InvolvedObject: corev1.ObjectReference{APIVersion: "v1", Kind: "Pod", Namespace: pod.Namespace, Name: pod.Name, UID: types.UID(pod.UID)},
-		Type:           corev1.EventTypeWarning,
-		Reason:         "PolicyDenied",
-		Message:        text,
-		Source:         corev1.EventSource{Component: "weir-agent"},
-		FirstTimestamp: now,
-		LastTimestamp:  now,
-		Count:          1,
-	}
+	return k8s.Event{
+		Key:     fmt.Sprint(pod.UID, text, time.Now().Truncate(window).Unix()),
+		About:   corev1.ObjectReference{APIVersion: "v1", Kind: "Pod", Namespace: pod.Namespace, Name: pod.Name, UID: types.UID(pod.UID)},
+		Type:    corev1.EventTypeWarning,
+		Reason:  "PolicyDenied",
+		Message: text,
+		Source:  corev1.EventSource{Component: "weir-agent"},
+	}.Object()
 }

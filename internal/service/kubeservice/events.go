@@ -2,16 +2,15 @@ package kubeservice
 
 import (
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"log/slog"
 	"maps"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/loadbalancer"
 	"github.com/weirnet/weir/pkg/wait"
 )
@@ -90,17 +89,12 @@ func (r Recorder) Run(ctx context.Context) {
 }
 
 func (r Recorder) create(ctx context.Context, e event) error {
-	now := metav1.Now()
-	hash := sha256.Sum256(fmt.Append(nil, e.service.UID, e.reason, e.message, now.Truncate(renewEvery).Unix()))
-	return r.Create(ctx, corev1.Event{
-		ObjectMeta:     metav1.ObjectMeta{Namespace: e.service.Namespace, Name: fmt.Sprintf("weir-%x", hash[:12])},
-		InvolvedObject: e.service,
-		Type:           e.severity,
-		Reason:         e.reason,
-		Message:        e.message,
-		Source:         corev1.EventSource{Component: "weir-agent", Host: r.Node},
-		FirstTimestamp: now,
-		LastTimestamp:  now,
-		Count:          1,
-	})
+	return r.Create(ctx, k8s.Event{
+		Key:     fmt.Sprint(e.service.UID, e.reason, e.message, time.Now().Truncate(renewEvery).Unix()),
+		About:   e.service,
+		Type:    e.severity,
+		Reason:  e.reason,
+		Message: e.message,
+		Source:  corev1.EventSource{Component: "weir-agent", Host: r.Node},
+	}.Object())
 }

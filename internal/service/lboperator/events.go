@@ -2,7 +2,6 @@ package lboperator
 
 import (
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"net/netip"
 	"time"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/weirnet/weir/internal/service/lbconfig"
 	"github.com/weirnet/weir/internal/service/lbipam"
+	"github.com/weirnet/weir/pkg/k8s"
 )
 
 // A lasting problem gets one Event in each period, because a server keeps an Event for only an hour.
@@ -53,19 +53,14 @@ func describeMove(former []netip.Addr, a lbipam.Assignment) string {
 
 // newEvent gives the same occasion the same name, so that a restarted operator repeats nothing.
 func newEvent(s *lbconfig.Service, reason, message, occasion string) corev1.Event {
-	now := metav1.Now()
-	hash := sha256.Sum256(fmt.Appendln(nil, s.UID, reason, message, occasion))
-	return corev1.Event{
-		ObjectMeta:     metav1.ObjectMeta{Namespace: s.Namespace, Name: fmt.Sprintf("weir-%x", hash[:12])},
-		InvolvedObject: corev1.ObjectReference{APIVersion: "v1", Kind: "Service", Namespace: s.Namespace, Name: s.Name, UID: s.UID},
-		Type:           corev1.EventTypeWarning,
-		Reason:         reason,
-		Message:        message,
-		Source:         corev1.EventSource{Component: "weir-operator"},
-		FirstTimestamp: now,
-		LastTimestamp:  now,
-		Count:          1,
-	}
+	return k8s.Event{
+		Key:     fmt.Sprintln(s.UID, reason, message, occasion),
+		About:   corev1.ObjectReference{APIVersion: "v1", Kind: "Service", Namespace: s.Namespace, Name: s.Name, UID: s.UID},
+		Type:    corev1.EventTypeWarning,
+		Reason:  reason,
+		Message: message,
+		Source:  corev1.EventSource{Component: "weir-operator"},
+	}.Object()
 }
 
 // create only logs a failure, because a namespace that takes no Events must not stop the assignments.
