@@ -12,6 +12,7 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"github.com/vishvananda/netlink"
+	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/internal/linux/nft"
@@ -46,7 +47,7 @@ func makeFabric() error {
 		return err
 	}
 	for _, p := range routers {
-		if err := netlink.AddrAdd(b, &netlink.Addr{IPNet: ipNet(p), Flags: unix.IFA_F_NODAD}); err != nil {
+		if err := netlink.AddrAdd(b, &netlink.Addr{IPNet: netipx.PrefixIPNet(p), Flags: unix.IFA_F_NODAD}); err != nil {
 			return fmt.Errorf("address %s: %w", p, err)
 		}
 	}
@@ -76,7 +77,7 @@ func (l *Lab) linkNode(n *Lab, spec NodeSpec) error {
 		}
 		for _, pool := range spec.Pools {
 			via, _ := Source{Addrs: spec.Uplink}.addr(pool.Addr().Is4())
-			if err := netlink.RouteAdd(&netlink.Route{Dst: ipNet(pool), Gw: via.AsSlice(), LinkIndex: b.Attrs().Index}); err != nil {
+			if err := netlink.RouteAdd(&netlink.Route{Dst: netipx.PrefixIPNet(pool), Gw: via.AsSlice(), LinkIndex: b.Attrs().Index}); err != nil {
 				return fmt.Errorf("route to %s: %w", pool, err)
 			}
 		}
@@ -102,7 +103,7 @@ func configureUplink(spec NodeSpec) error {
 	}
 	for _, router := range routers {
 		a, _ := Source{Addrs: spec.Uplink}.addr(router.Addr().Is4())
-		if err := netlink.AddrAdd(link, &netlink.Addr{IPNet: ipNet(netip.PrefixFrom(a, router.Bits())), Flags: unix.IFA_F_NODAD}); err != nil {
+		if err := netlink.AddrAdd(link, &netlink.Addr{IPNet: netipx.PrefixIPNet(netip.PrefixFrom(a, router.Bits())), Flags: unix.IFA_F_NODAD}); err != nil {
 			return fmt.Errorf("address %s: %w", a, err)
 		}
 		if err := netlink.RouteAdd(&netlink.Route{Gw: router.Addr().AsSlice(), LinkIndex: link.Attrs().Index}); err != nil {
@@ -124,10 +125,6 @@ func (n Netns) awaitUp(name string) error {
 		}
 		return fmt.Errorf("link %s does not come up", name)
 	})
-}
-
-func ipNet(p netip.Prefix) *net.IPNet {
-	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
 }
 
 // Cut makes the fabric drop all frames between two nodes, until Heal.

@@ -2,11 +2,11 @@ package lab
 
 import (
 	"fmt"
-	"net"
 	"net/netip"
 	"path/filepath"
 
 	"github.com/vishvananda/netlink"
+	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 )
 
@@ -70,11 +70,11 @@ func (l *Lab) linkHost(h Host, ns Netns, name string) error {
 // reachHost gives the node's side its addresses and the routes to the host.
 func reachHost(link netlink.Link, h Host) error {
 	for _, a := range h.Addresses {
-		node := &netlink.Addr{IPNet: single(NodeAddr(a)), Flags: unix.IFA_F_NODAD}
+		node := &netlink.Addr{IPNet: netipx.AddrIPNet(NodeAddr(a)), Flags: unix.IFA_F_NODAD}
 		if err := netlink.AddrReplace(link, node); err != nil {
 			return fmt.Errorf("address %s: %w", node.IPNet, err)
 		}
-		route := &netlink.Route{LinkIndex: link.Attrs().Index, Dst: single(a), Scope: netlink.SCOPE_LINK}
+		route := &netlink.Route{LinkIndex: link.Attrs().Index, Dst: netipx.AddrIPNet(a), Scope: netlink.SCOPE_LINK}
 		if err := netlink.RouteReplace(route); err != nil {
 			return fmt.Errorf("route to %s: %w", a, err)
 		}
@@ -92,23 +92,16 @@ func configureHost(h Host) error {
 		return err
 	}
 	for _, a := range h.Addresses {
-		if err := netlink.AddrAdd(link, &netlink.Addr{IPNet: single(a), Flags: unix.IFA_F_NODAD}); err != nil {
+		if err := netlink.AddrAdd(link, &netlink.Addr{IPNet: netipx.AddrIPNet(a), Flags: unix.IFA_F_NODAD}); err != nil {
 			return fmt.Errorf("address %s: %w", a, err)
 		}
-		any := &net.IPNet{IP: net.IPv4zero.To4(), Mask: net.CIDRMask(0, 32)}
-		if a.Is6() {
-			any = &net.IPNet{IP: net.IPv6zero, Mask: net.CIDRMask(0, 128)}
-		}
+		any := netipx.PrefixIPNet(netip.PrefixFrom(a, 0).Masked())
 		route := &netlink.Route{LinkIndex: link.Attrs().Index, Dst: any, Gw: NodeAddr(a).AsSlice(), Flags: int(netlink.FLAG_ONLINK)}
 		if err := netlink.RouteReplace(route); err != nil {
 			return fmt.Errorf("default route via %s: %w", NodeAddr(a), err)
 		}
 	}
 	return nil
-}
-
-func single(a netip.Addr) *net.IPNet {
-	return &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(a.BitLen(), a.BitLen())}
 }
 
 func netnsFD(ns Netns) (int, error) {

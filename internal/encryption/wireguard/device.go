@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/vishvananda/netlink"
+	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 	"golang.zx2c4.com/wireguard/wgctrl"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
@@ -180,7 +181,7 @@ func (d *Device) ensureAddress(cfg Config) (changed bool, _ error) {
 		return false, nil
 	}
 
-	return true, netlink.AddrReplace(d.link, &netlink.Addr{IPNet: ipNet(hostPrefix(cfg.Address)), Flags: unix.IFA_F_NOPREFIXROUTE})
+	return true, netlink.AddrReplace(d.link, &netlink.Addr{IPNet: netipx.AddrIPNet(cfg.Address), Flags: unix.IFA_F_NOPREFIXROUTE})
 }
 
 // ensureKey removes the peers with a former key, whose handshakes would still look recent.
@@ -224,12 +225,6 @@ func Remove(slot int) error {
 		return fmt.Errorf("remove the WireGuard device %s: %w", d.Name(), err)
 	}
 	return nil
-}
-
-func hostPrefix(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) }
-
-func ipNet(p netip.Prefix) *net.IPNet {
-	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
 }
 
 func prefixOf(n *net.IPNet) netip.Prefix {

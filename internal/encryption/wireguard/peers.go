@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"go4.org/netipx"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 )
 
@@ -87,7 +88,7 @@ func differences(have map[PublicKey]Session, wanted map[PublicKey]Peer, now time
 			change.Endpoint = net.UDPAddrFromAddrPort(p.Endpoint)
 		}
 		for _, a := range p.Addresses {
-			change.AllowedIPs = append(change.AllowedIPs, *ipNet(hostPrefix(a)))
+			change.AllowedIPs = append(change.AllowedIPs, *netipx.AddrIPNet(a))
 		}
 		changes = append(changes, change)
 	}

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 
 	"github.com/vishvananda/netlink"
+	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/internal/linux/nldump"
@@ -76,7 +77,7 @@ func (t Table) SetRoutes(have, wanted Routes) (changed bool, first error) {
 }
 
 func (t Table) route(p netip.Prefix, index int) *netlink.Route {
-	r := &netlink.Route{Dst: ipNet(p), Table: t.ID, Protocol: netlink.RouteProtocol(t.Protocol), Type: unix.RTN_UNREACHABLE}
+	r := &netlink.Route{Dst: netipx.PrefixIPNet(p), Table: t.ID, Protocol: netlink.RouteProtocol(t.Protocol), Type: unix.RTN_UNREACHABLE}
 	if index != Unreachable {
 		r.Type = unix.RTN_UNICAST
 		r.LinkIndex = index

@@ -3,11 +3,11 @@ package link
 import (
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 
 	"github.com/vishvananda/netlink"
+	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/internal/linux/nldump"
@@ -74,7 +74,7 @@ func RemoveNodeAddress(a netip.Addr) error {
 
 func nodeAddress(a netip.Addr) *netlink.Addr {
 	return &netlink.Addr{
-		IPNet: &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(a.BitLen(), a.BitLen())},
+		IPNet: netipx.AddrIPNet(a),
 		Scope: unix.RT_SCOPE_UNIVERSE, Flags: unix.IFA_F_NODAD,
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -12,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/vishvananda/netlink"
+	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/internal/linux/nldump"
@@ -77,7 +77,7 @@ func configurePod(ctx context.Context, h *netlink.Handle, l netlink.Link, p Pod)
 			if pool.Addr().BitLen() != 8*len(r.Gw) {
 				continue
 			}
-			r.Dst = &net.IPNet{IP: pool.Addr().AsSlice(), Mask: net.CIDRMask(pool.Bits(), pool.Addr().BitLen())}
+			r.Dst = netipx.PrefixIPNet(pool)
 			if err := h.RouteAdd(&r); err != nil && !errors.Is(err, unix.EEXIST) {
 				return fmt.Errorf("add the route to %s: %w", pool, err)
 			}
@@ -89,7 +89,7 @@ func configurePod(ctx context.Context, h *netlink.Handle, l netlink.Link, p Pod)
 // addGatewayRoute lets the pod add routes of its own via Gateway4, as VPN clients do. Gateway6 is
 // on every link by itself. CheckPod does not ask for the route, which pods of older versions lack.
 func addGatewayRoute(h *netlink.Handle, l netlink.Link) error {
-	r := netlink.Route{LinkIndex: l.Attrs().Index, Dst: hostNet(Gateway4()), Scope: netlink.SCOPE_LINK}
+	r := netlink.Route{LinkIndex: l.Attrs().Index, Dst: netipx.AddrIPNet(Gateway4()), Scope: netlink.SCOPE_LINK}
 	// Appended, because another link of the pod may have the same gateway.
 	if err := h.RouteAppend(&r); err != nil && !errors.Is(err, unix.EEXIST) {
 		return fmt.Errorf("add the route to the gateway %s: %w", Gateway4(), err)
@@ -98,7 +98,7 @@ func addGatewayRoute(h *netlink.Handle, l netlink.Link) error {
 }
 
 func addAddress(h *netlink.Handle, l netlink.Link, a netip.Addr) error {
-	addr := &netlink.Addr{IPNet: hostNet(a)}
+	addr := &netlink.Addr{IPNet: netipx.AddrIPNet(a)}
 	if a.Is6() {
 		addr.Flags = unix.IFA_F_NODAD
 	}
@@ -106,10 +106,6 @@ func addAddress(h *netlink.Handle, l netlink.Link, a netip.Addr) error {
 		return fmt.Errorf("add the address %s: %w", a, err)
 	}
 	return nil
-}
-
-func hostNet(a netip.Addr) *net.IPNet {
-	return &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(a.BitLen(), a.BitLen())}
 }
 
 // defaultRoutes are onlink, so they do not depend on the route to the gateway.
@@ -202,7 +198,7 @@ func missingAddresses(l netlink.Link, addrs []netip.Addr) (missing []error, err 
 		return nil, fmt.Errorf("list its addresses: %w", err)
 	}
 	for _, a := range addrs {
-		if !slices.ContainsFunc(have, func(h netlink.Addr) bool { return h.IPNet.String() == hostNet(a).String() }) {
+		if !slices.ContainsFunc(have, func(h netlink.Addr) bool { return h.IPNet.String() == netipx.AddrIPNet(a).String() }) {
 			missing = append(missing, fmt.Errorf("the address %s is missing", a))
 		}
 	}

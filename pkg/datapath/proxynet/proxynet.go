@@ -11,6 +11,7 @@ import (
 	bpflink "github.com/cilium/ebpf/link"
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
+	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/pkg/datapath/attach"
@@ -117,7 +118,7 @@ func configureInside(mtu, routeMTU int) error {
 // route makes every packet from the veth local, and sends all others out by it. With a
 // gateway, all destinations share one entry of the neighbour table.
 func route(index, family, mtu int, gateway netip.Addr) error {
-	all := &net.IPNet{IP: make(net.IP, gateway.BitLen()/8), Mask: net.CIDRMask(0, gateway.BitLen())}
+	all := netipx.PrefixIPNet(netip.PrefixFrom(gateway, 0).Masked())
 	rule := netlink.NewRule()
 	rule.Family, rule.IifName, rule.Table, rule.Priority = family, inside, localTable, localTable
 	return errors.Join(

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/vishvananda/netlink"
+	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/internal/linux/nldump"
@@ -70,7 +71,7 @@ func (t Table) HasRule() (bool, error) {
 
 func (b Blackhole) route() *netlink.Route {
 	return &netlink.Route{
-		Dst:      hostNet(b.Addr),
+		Dst:      netipx.AddrIPNet(b.Addr),
 		Type:     unix.RTN_BLACKHOLE,
 		Priority: blackholeMetric,
 		Table:    int(b.Table),

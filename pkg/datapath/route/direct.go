@@ -3,10 +3,10 @@ package route
 import (
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 
 	"github.com/vishvananda/netlink"
+	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/internal/linux/nldump"
@@ -78,7 +78,7 @@ func PlainDevice(from, to netip.Addr, mark uint32) int {
 }
 
 func (t Table) direct(p netip.Prefix, h Hop) *netlink.Route {
-	r := &netlink.Route{Dst: netOf(p), Gw: h.Via.AsSlice(), Src: h.Source.AsSlice(), LinkIndex: h.IfIndex, Table: int(t), Protocol: protocol}
+	r := &netlink.Route{Dst: netipx.PrefixIPNet(p), Gw: h.Via.AsSlice(), Src: h.Source.AsSlice(), LinkIndex: h.IfIndex, Table: int(t), Protocol: protocol}
 	if h.Via.Is4() && h.Via.IsLinkLocalUnicast() {
 		r.SetFlag(netlink.FLAG_ONLINK)
 	}
@@ -88,8 +88,4 @@ func (t Table) direct(p netip.Prefix, h Hop) *netlink.Route {
 func hopOf(r netlink.Route) Hop {
 	source, _ := netip.AddrFromSlice(r.Src)
 	return Hop{nextHop(&netlink.NexthopInfo{Gw: r.Gw, Via: r.Via}), r.LinkIndex, source.Unmap()}
-}
-
-func netOf(p netip.Prefix) *net.IPNet {
-	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
 }

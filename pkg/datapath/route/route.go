@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/vishvananda/netlink"
+	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/internal/linux/nldump"
@@ -121,7 +122,7 @@ func (t Table) List() ([]Route, error) {
 
 func (t Table) route(addr netip.Addr, ifindex int) *netlink.Route {
 	return &netlink.Route{
-		LinkIndex: ifindex, Dst: hostNet(addr), Scope: netlink.SCOPE_LINK, Table: int(t), Protocol: protocol,
+		LinkIndex: ifindex, Dst: netipx.AddrIPNet(addr), Scope: netlink.SCOPE_LINK, Table: int(t), Protocol: protocol,
 	}
 }
 
@@ -131,17 +132,13 @@ func (t Table) lookup(addr netip.Addr) ([]netlink.Route, error) {
 	if addr.Is6() {
 		family = netlink.FAMILY_V6
 	}
-	filter := &netlink.Route{Table: int(t), Dst: hostNet(addr)}
+	filter := &netlink.Route{Table: int(t), Dst: netipx.AddrIPNet(addr)}
 	routes, err := nldump.FilteredRoutes(family, filter, netlink.RT_FILTER_TABLE|netlink.RT_FILTER_DST)
 	if err != nil {
 		return nil, fmt.Errorf("look up the route to %s: %w", addr, err)
 	}
 	ofPool := func(r netlink.Route) bool { return r.Protocol == protocol && r.Type == unix.RTN_UNREACHABLE } // a pool of one address
 	return slices.DeleteFunc(routes, ofPool), nil
-}
-
-func hostNet(a netip.Addr) *net.IPNet {
-	return &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(a.BitLen(), a.BitLen())}
 }
 
 func hostAddr(n *net.IPNet) (netip.Addr, bool) {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/vishvananda/netlink"
+	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/pkg/testutils"
@@ -54,7 +55,7 @@ func TestARouteOfSomebodyElseStays(t *testing.T) {
 	a, b := twoLinks(t)
 	for _, text := range []string{"10.3.0.8", "fd03::8"} {
 		addr := netip.MustParseAddr(text)
-		foreign := &netlink.Route{LinkIndex: a, Dst: hostNet(addr), Scope: netlink.SCOPE_LINK, Protocol: unix.RTPROT_STATIC}
+		foreign := &netlink.Route{LinkIndex: a, Dst: netipx.AddrIPNet(addr), Scope: netlink.SCOPE_LINK, Protocol: unix.RTPROT_STATIC}
 		if err := netlink.RouteAdd(foreign); err != nil {
 			t.Fatal(err)
 		}

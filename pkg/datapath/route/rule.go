@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/vishvananda/netlink"
+	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/internal/linux/nldump"
@@ -64,7 +65,7 @@ func (t Table) SetRules(sources []netip.Prefix) (added bool, err error) {
 
 func (s sourceRule) inKernel() *netlink.Rule {
 	r := netlink.NewRule()
-	r.Src, r.Table, r.Priority, r.Protocol = netOf(s.source), s.table, s.priority, uint8(protocol)
+	r.Src, r.Table, r.Priority, r.Protocol = netipx.PrefixIPNet(s.source), s.table, s.priority, uint8(protocol)
 	if s.priority == markPriority {
 		r.Mark = MainMark
 		r.Mask = new(uint32(MainMark))

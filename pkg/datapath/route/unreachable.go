@@ -8,6 +8,7 @@ import (
 	"net/netip"
 
 	"github.com/vishvananda/netlink"
+	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/internal/linux/nldump"
@@ -73,7 +74,7 @@ func (t Table) Unreachable() ([]netip.Prefix, error) {
 
 func (t Table) unreachable(pool netip.Prefix) *netlink.Route {
 	return &netlink.Route{
-		Dst:  netOf(pool),
+		Dst:  netipx.PrefixIPNet(pool),
 		Type: unix.RTN_UNREACHABLE, Priority: worst, Table: int(t), Protocol: protocol,
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/vishvananda/netlink"
+	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/internal/linux/nldump"
@@ -123,7 +124,7 @@ func (d *Device) setAddresses(want []netip.Addr) (changed bool, err error) {
 		}
 	}
 	for _, a := range missing {
-		host := &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(a.BitLen(), a.BitLen())}
+		host := netipx.AddrIPNet(a)
 		changed, err = true, errors.Join(err, netlink.AddrReplace(d.link, &netlink.Addr{IPNet: host, Flags: unix.IFA_F_NODAD | unix.IFA_F_NOPREFIXROUTE}))
 	}
 	if err != nil {

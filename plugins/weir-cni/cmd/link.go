@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"os"
 
@@ -130,9 +129,4 @@ func (kernel) remove(_ context.Context, hostName string, index int) error {
 		}
 	}
 	return link.Delete(hostName)
-}
-
-// hostPrefix is the address as a prefix of full length, as a result carries it.
-func hostPrefix(a netip.Addr) net.IPNet {
-	return net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(a.BitLen(), a.BitLen())}
 }

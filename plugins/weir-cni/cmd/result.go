@@ -3,12 +3,12 @@ package cmd
 import (
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/netip"
 
 	"github.com/containernetworking/cni/pkg/types"
 	types100 "github.com/containernetworking/cni/pkg/types/100"
 	"github.com/containernetworking/cni/pkg/version"
+	"go4.org/netipx"
 
 	"github.com/weirnet/weir/pkg/datapath/link"
 )
@@ -29,11 +29,11 @@ func newResult(sandbox string, v veth, addrs []netip.Addr) *result {
 	}
 	for _, a := range addrs {
 		at := podInterface
-		gw, any := link.Gateway4(), net.IPNet{IP: net.IPv4zero.To4(), Mask: net.CIDRMask(0, 32)}
+		gw, any := link.Gateway4(), *netipx.PrefixIPNet(netip.PrefixFrom(a, 0).Masked())
 		if a.Is6() {
-			gw, any = link.Gateway6(), net.IPNet{IP: net.IPv6zero, Mask: net.CIDRMask(0, 128)}
+			gw = link.Gateway6()
 		}
-		res.IPs = append(res.IPs, &types100.IPConfig{Interface: &at, Address: hostPrefix(a), Gateway: gw.AsSlice()})
+		res.IPs = append(res.IPs, &types100.IPConfig{Interface: &at, Address: *netipx.AddrIPNet(a), Gateway: gw.AsSlice()})
 		res.Routes = append(res.Routes, &types.Route{Dst: any, GW: gw.AsSlice()})
 	}
 	return res
