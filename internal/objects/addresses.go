@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"k8s.io/utils/ptr"
+
 	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/workload"
@@ -151,7 +153,7 @@ func AddressesOf(all []*workload.EndpointSlice) (out []netip.Addr) {
 
 // ServiceAddresses returns the addresses for Claims.ServiceAt.
 func ServiceAddresses(s *workload.Service) []netip.Addr {
-	return slices.Concat(s.ClusterIPs, orZero(s.Exposure).LoadBalancers)
+	return slices.Concat(s.ClusterIPs, ptr.Deref(s.Exposure, workload.Exposure{}).LoadBalancers)
 }
 
 // CheckAPIServer removes the addresses of pods from the endpoints of the API server, because such
@@ -206,7 +208,7 @@ func PodRefusal(p *workload.Pod, a netip.Addr, c Claims, o Options) string {
 		return fmt.Sprintf("is an address of node %s, and the pod uses the network of node %s,", node, p.Node)
 	case node != "":
 		return ""
-	case len(orZero(c.Node(p.Node)).Addresses) > 0:
+	case len(ptr.Deref(c.Node(p.Node), workload.Node{}).Addresses) > 0:
 		return "is not an address of node " + p.Node + ", whose network the pod uses,"
 	}
 	return prefixRefusal(p, a, c, o)

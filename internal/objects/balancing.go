@@ -8,6 +8,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/workload"
@@ -27,7 +28,9 @@ func balancingOf(d k8s.Document, v *corev1.Service) (b workload.Balancing, err e
 	switch spec.SessionAffinity {
 	case "", corev1.ServiceAffinityNone:
 	case corev1.ServiceAffinityClientIP:
-		seconds := *cmp.Or(orZero(orZero(spec.SessionAffinityConfig).ClientIP).TimeoutSeconds, new(corev1.DefaultClientIPServiceAffinitySeconds))
+		config := ptr.Deref(spec.SessionAffinityConfig, corev1.SessionAffinityConfig{})
+		clientIP := ptr.Deref(config.ClientIP, corev1.ClientIPConfig{})
+		seconds := ptr.Deref(clientIP.TimeoutSeconds, corev1.DefaultClientIPServiceAffinitySeconds)
 		if seconds < 1 || seconds > maxAffinity {
 			const field = "spec.sessionAffinityConfig.clientIP.timeoutSeconds"
 			return b, Mistake(d, field, fmt.Sprintf("%d is out of range", seconds), fmt.Sprintf("give 1 to %d", maxAffinity))
@@ -37,7 +40,7 @@ func balancingOf(d k8s.Document, v *corev1.Service) (b workload.Balancing, err e
 		return b, Mistake(d, "spec.sessionAffinity", fmt.Sprintf("%q is not known", spec.SessionAffinity), "give ClientIP or None")
 	}
 
-	switch policy := orZero(spec.InternalTrafficPolicy); policy {
+	switch policy := ptr.Deref(spec.InternalTrafficPolicy, ""); policy {
 	case "", corev1.ServiceInternalTrafficPolicyCluster:
 	case corev1.ServiceInternalTrafficPolicyLocal:
 		b.LocalOnly = true
@@ -45,7 +48,7 @@ func balancingOf(d k8s.Document, v *corev1.Service) (b workload.Balancing, err e
 		return b, Mistake(d, "spec.internalTrafficPolicy", fmt.Sprintf("%q is not known", policy), "give Cluster or Local")
 	}
 
-	switch prefer := orZero(spec.TrafficDistribution); prefer {
+	switch prefer := ptr.Deref(spec.TrafficDistribution, ""); prefer {
 	case "":
 	case "PreferClose", corev1.ServiceTrafficDistributionPreferSameZone:
 		b.PreferZone = true
@@ -55,7 +58,7 @@ func balancingOf(d k8s.Document, v *corev1.Service) (b workload.Balancing, err e
 		b.Unsupported = append(b.Unsupported, fmt.Sprintf("spec.trafficDistribution %q", prefer))
 	}
 
-	if len(b.ClusterIPs) == 1 && (len(spec.IPFamilies) > 1 || orZero(spec.IPFamilyPolicy) == corev1.IPFamilyPolicyRequireDualStack) {
+	if len(b.ClusterIPs) == 1 && (len(spec.IPFamilies) > 1 || ptr.Deref(spec.IPFamilyPolicy, "") == corev1.IPFamilyPolicyRequireDualStack) {
 		b.Unsupported = append(b.Unsupported, "a second family in spec.ipFamilies or spec.ipFamilyPolicy without its address in spec.clusterIPs")
 	}
 	b.Exposure, err = exposureOf(d, v)
@@ -104,19 +107,20 @@ func unsupportedOf(v *corev1.Service) (out []string) {
 // endpointOf reads an endpoint of a slice in a namespace. a is its first address; the API
 // gives the others no meaning.
 func endpointOf(e discoveryv1.Endpoint, namespace string, a netip.Addr) workload.ServiceEndpoint {
-	out := workload.ServiceEndpoint{Addr: a, Node: orZero(e.NodeName), Condition: workload.NotReady}
-	if c := e.Conditions; (c.Ready == nil && !orZero(c.Terminating)) || orZero(c.Ready) {
+	out := workload.ServiceEndpoint{Addr: a, Node: ptr.Deref(e.NodeName, ""), Condition: workload.NotReady}
+	if c := e.Conditions; ptr.Deref(c.Ready, !ptr.Deref(c.Terminating, false)) {
 		out.Condition = workload.Ready
-	} else if orZero(c.Terminating) && (c.Serving == nil || *c.Serving) {
+	} else if ptr.Deref(c.Terminating, false) && ptr.Deref(c.Serving, true) {
 		out.Condition = workload.Terminating
 	}
-	if ref := orZero(e.TargetRef); ref.Kind == "Pod" {
+	if ref := ptr.Deref(e.TargetRef, corev1.ObjectReference{}); ref.Kind == "Pod" {
 		out.Pod = workload.PodKey(cmp.Or(ref.Namespace, namespace), ref.Name)
 	}
-	for _, z := range orZero(e.Hints).ForZones {
+	hints := ptr.Deref(e.Hints, discoveryv1.EndpointHints{})
+	for _, z := range hints.ForZones {
 		out.ForZones = append(out.ForZones, z.Name)
 	}
-	for _, n := range orZero(e.Hints).ForNodes {
+	for _, n := range hints.ForNodes {
 		out.ForNodes = append(out.ForNodes, n.Name)
 	}
 	return out

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/workload"
@@ -48,7 +49,7 @@ func exposureOf(d k8s.Document, v *corev1.Service) (_ *workload.Exposure, err er
 		add(&e.ExternalIPs, fmt.Sprintf("spec.externalIPs[%d]", i), text)
 	}
 	for i, in := range v.Status.LoadBalancer.Ingress {
-		if balanced && in.IP != "" && orZero(in.IPMode) != corev1.LoadBalancerIPModeProxy {
+		if balanced && in.IP != "" && ptr.Deref(in.IPMode, "") != corev1.LoadBalancerIPModeProxy {
 			add(&e.LoadBalancers, fmt.Sprintf("status.loadBalancer.ingress[%d].ip", i), in.IP)
 		} else if balanced {
 			e.Proxied = true

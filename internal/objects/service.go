@@ -8,6 +8,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/weirnet/weir/internal/mesh/servicemark"
 	"github.com/weirnet/weir/pkg/policy/k8s"
@@ -74,7 +75,7 @@ func Slice(d k8s.Document, v *discoveryv1.EndpointSlice) (*workload.EndpointSlic
 				endpoint := endpointOf(e, v.Namespace, a.Unmap())
 				endpoint.Preferred = v.Labels[servicemark.PreferredLabel] == "true"
 				if s.Peer != "" && endpoint.Condition == workload.NotReady {
-					endpoint.Standby = standby[text] || orZero(e.Conditions.Serving) // as an operator of 0.5.0 marks it
+					endpoint.Standby = standby[text] || ptr.Deref(e.Conditions.Serving, false) // as an operator of 0.5.0 marks it
 				}
 				s.Endpoints = append(s.Endpoints, endpoint)
 			}
@@ -138,18 +139,11 @@ func slicePorts(d k8s.Document, ports []discoveryv1.EndpointPort) (out []workloa
 		if p.Port == nil {
 			continue
 		}
-		port, err := namedPort(d, fmt.Sprintf("ports[%d]", i), orZero(p.Name), orZero(p.Protocol), *p.Port)
+		port, err := namedPort(d, fmt.Sprintf("ports[%d]", i), ptr.Deref(p.Name, ""), ptr.Deref(p.Protocol, ""), *p.Port)
 		if err != nil {
 			return nil, err
 		}
 		out = append(out, port)
 	}
 	return out, nil
-}
-
-func orZero[T any](p *T) (v T) {
-	if p != nil {
-		v = *p
-	}
-	return v
 }

@@ -43,6 +43,22 @@ func writeSync(path string, data []byte, perm fs.FileMode, sync func(*os.File) e
 	return syncDir(filepath.Dir(path), sync)
 }
 
+// WriteShared replaces a file that several processes may write at once. Only its owner can read it.
+// The temporary file has a unique name that begins with tempPrefix, and the caller removes those of
+// killed writers. After a power cut the file has its old or its new content.
+func WriteShared(path, tempPrefix string, data []byte) error {
+	f, err := os.CreateTemp(filepath.Dir(path), tempPrefix+"*")
+	if err != nil {
+		return err
+	}
+	return replace(path, f, func(f *os.File) error {
+		if _, err := f.Write(data); err != nil {
+			return err
+		}
+		return f.Sync()
+	})
+}
+
 // AppendSync appends data to an existing file, and returns when the data is on the disk.
 // After an error, the file may end with a part of the data.
 func AppendSync(path string, data []byte) error { return appendTo(path, data, true) }
@@ -84,12 +100,17 @@ func write(path string, perm fs.FileMode, fill func(*os.File) error) error {
 	if err != nil {
 		return err
 	}
-	err = errors.Join(fill(f), f.Close())
+	return replace(path, f, fill)
+}
+
+// replace fills and closes a temporary file, and renames it to path. After an error it removes the file.
+func replace(path string, temp *os.File, fill func(*os.File) error) error {
+	err := errors.Join(fill(temp), temp.Close())
 	if err == nil {
-		err = fault.Around(fault.Rename, path, func() error { return os.Rename(temp, path) })
+		err = fault.Around(fault.Rename, path, func() error { return os.Rename(temp.Name(), path) })
 	}
 	if err != nil {
-		return errors.Join(err, os.Remove(temp))
+		return errors.Join(err, os.Remove(temp.Name()))
 	}
 	return nil
 }

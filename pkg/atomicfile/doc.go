@@ -13,9 +13,8 @@
 //
 // # Neighbours
 //
-// All packages from floor 2 up that store state in files use it. There are two
-// exceptions, in which several processes may write at once: the queue of deletions in
-// pkg/client, and weir policy fmt.
+// All packages from floor 2 up that store state in files use it. The exception is weir policy fmt,
+// of which several processes may write at once.
 //
 // # After a restart
 //
@@ -27,7 +26,8 @@
 // Damaged state never prevents a start: the reader continues without it, reports it, and
 // rebuilds it from other sources.
 //
-// One writer of a file at a time. The folder exists. A file of Write survives the death
+// One writer of a file at a time, except with WriteShared.
+// The folder exists. A file of Write survives the death
 // of the process. A file of WriteSync or AppendSync also survives a power cut, if its
 // folder was made by DirSync or Private. State that must survive a reboot is written by WriteSync before
 // it comes into force; pkg/arch lists the source files that write in another way, with

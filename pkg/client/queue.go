@@ -16,7 +16,6 @@ import (
 	v1 "github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/internal/stored"
 	"github.com/weirnet/weir/pkg/atomicfile"
-	"github.com/weirnet/weir/pkg/fault"
 	"github.com/weirnet/weir/pkg/wait"
 )
 
@@ -96,17 +95,5 @@ func enqueue(dir string, r v1.QueuedDelete) error {
 	if err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(dir, v1.QueueTemp+"*")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name())
-	_, err = f.Write(append(text, '\n'))
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	return fault.Around(fault.Rename, path, func() error { return os.Rename(f.Name(), path) })
+	return atomicfile.WriteShared(path, v1.QueueTemp, append(text, '\n'))
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/weirnet/weir/internal/objects"
@@ -288,7 +289,7 @@ func (l *look) distrust(next, old *folder, listing Listing, now map[string]readi
 }
 
 func missing(err error) bool {
-	return errors.Is(err, fs.ErrNotExist) || strings.Contains(err.Error(), "not a directory")
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
 }
 
 // known returns the files that were in or below a folder at the last look.

@@ -7,6 +7,7 @@ import (
 
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/internal/egress"
@@ -46,7 +47,7 @@ func (s *Source) balancedIDs() map[string]bool {
 	ids := map[string]bool{}
 	var all []*workload.EndpointSlice
 	for _, e := range s.entries(s.folders, nil) {
-		c := orZero(e.contents)
+		c := ptr.Deref(e.contents, contents{})
 		all = append(all, c.slices...)
 		for id, p := range c.policies {
 			if _, closed := c.tolerated[id]; p.Object.Kind == egress.Kind && !closed {
@@ -65,13 +66,6 @@ func (s *Source) balancedIDs() map[string]bool {
 		}
 	}
 	return ids
-}
-
-func orZero[T any](p *T) (v T) {
-	if p != nil {
-		v = *p
-	}
-	return v
 }
 
 func ingressID(i *workload.Ingress) string { return "Ingress/" + serviceKey(i.Namespace, i.Name) }
@@ -130,7 +124,7 @@ func ingressBackends(d k8s.Document) (out []workload.IngressBackend, err error) 
 		return nil, err
 	}
 	for i, rule := range v.Spec.Rules {
-		for j, p := range orZero(rule.HTTP).Paths {
+		for j, p := range ptr.Deref(rule.HTTP, networkingv1.HTTPIngressRuleValue{}).Paths {
 			if err := add(fmt.Sprintf("spec.rules[%d].http.paths[%d].backend", i, j), &p.Backend); err != nil {
 				return nil, err
 			}

@@ -3,7 +3,7 @@
 //
 // # What
 //
-// One distance between two words; one count with its noun; one shortened list.
+// One distance between two words; one count with its noun; one shortened list; one way to break a line.
 //
 // # Neighbours
 //

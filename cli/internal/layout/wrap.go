@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/weirnet/weir/pkg/spell"
 )
 
 // Wrap breaks each line that is too long at its spaces, and indents the rest by two more columns than the line.
@@ -23,36 +25,20 @@ func WrapCommand(command string, width int) string {
 	if fits(command, width) {
 		return command
 	}
-	return strings.Join(breakLine(shellWord.FindAllString(command, -1), indentOf(command)+"  ", width-len(continued)), continued+"\n")
+	return strings.Join(spell.BreakLine(shellWord.FindAllString(command, -1), indentOf(command)+"  ", width-len(continued)), continued+"\n")
 }
 
-// A word includes the spaces before it.
-var (
-	plainWord = regexp.MustCompile(` *[^ ]+`)
-	shellWord = regexp.MustCompile(` *(?:'[^']*'|"(?:\\.|[^"\\])*"|\\.|[^ ])+`)
-)
+// shellWord includes the spaces before it.
+var shellWord = regexp.MustCompile(` *(?:'[^']*'|"(?:\\.|[^"\\])*"|\\.|[^ ])+`)
 
 func wrapLines(text string, width int, hang string) string {
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {
 		if !fits(line, width) {
-			lines[i] = strings.Join(breakLine(plainWord.FindAllString(line, -1), indentOf(line)+hang, width), "\n")
+			lines[i] = strings.Join(spell.Wrap(line, indentOf(line)+hang, width), "\n")
 		}
 	}
 	return strings.Join(lines, "\n")
-}
-
-// breakLine puts as many words on each line as fit. All lines but the first begin with indent.
-func breakLine(words []string, indent string, width int) (lines []string) {
-	line := ""
-	for _, word := range words {
-		if line != "" && utf8.RuneCountInString(line+word) > width {
-			lines = append(lines, line)
-			line, word = indent, strings.TrimLeft(word, " ")
-		}
-		line += word
-	}
-	return append(lines, line)
 }
 
 func fits(line string, width int) bool {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/pkg/spell"
 )
 
 // Dot writes one graph for Graphviz. An arrow is an allowed connection, labelled with its ports.
@@ -15,7 +16,7 @@ func Dot(w io.Writer, tables []simulate.Table) error {
 	b.WriteString("strict digraph policies {\n  rankdir=LR\n  labeljust=l\n  node [shape=box, style=rounded]\n")
 	b.WriteString(`  label="an arrow is an allowed connection\l"`)
 	for _, line := range legend(tables, groupMembers) {
-		for _, part := range wrap(line, legendWidth) {
+		for _, part := range spell.Wrap(line, "", legendWidth) {
 			fmt.Fprintf(b, "\n    + \"%s\\l\"", dotText(part))
 		}
 	}
@@ -66,15 +67,3 @@ func dotText(s string) string { return dotEscapes.Replace(printable(s)) }
 
 // legendWidth is the length of a line of a picture's legend, in characters.
 const legendWidth = 110
-
-// wrap breaks a text at spaces.
-func wrap(text string, width int) (lines []string) {
-	for _, word := range strings.Fields(text) {
-		if n := len(lines); n > 0 && len(lines[n-1])+1+len(word) <= width {
-			lines[n-1] += " " + word
-		} else {
-			lines = append(lines, word)
-		}
-	}
-	return lines
-}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/pkg/spell"
 )
 
 // Sizes in pixels.
@@ -46,7 +47,7 @@ func SVG(w io.Writer, tables []simulate.Table) error {
 	}
 	p.y += cellSize * 5 / 4
 	for _, line := range legend(tables, groupInWords) {
-		for i, part := range wrap(line, legendWidth) {
+		for i, part := range spell.Wrap(line, "", legendWidth) {
 			p.text(cellSize*(1+min(i, 1)), part)
 			p.y += fontSize * 3 / 2
 		}
