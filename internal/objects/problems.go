@@ -32,19 +32,15 @@ func Mistake(d k8s.Document, path, cause, fix string) error {
 }
 
 // ProblemsOf splits the joined errors of a file into problems.
-func ProblemsOf(err error, name string) []source.Problem {
-	if joined, ok := err.(interface{ Unwrap() []error }); ok {
-		var out []source.Problem
-		for _, e := range joined.Unwrap() {
-			out = append(out, ProblemsOf(e, name)...)
+func ProblemsOf(err error, name string) (problems []source.Problem) {
+	for _, e := range k8s.Errors(err) {
+		if fe, ok := errors.AsType[*k8s.FieldError](e); ok {
+			problems = append(problems, problemOf(fe, name))
+		} else {
+			problems = append(problems, source.Problem{File: name, Text: e.Error()})
 		}
-		return out
 	}
-	var fe *k8s.FieldError
-	if errors.As(err, &fe) {
-		return []source.Problem{problemOf(fe, name)}
-	}
-	return []source.Problem{{File: name, Text: err.Error()}}
+	return problems
 }
 
 // problemOf names the object at the end of the sentence.

@@ -4,12 +4,12 @@ import (
 	"encoding/json"
 	"net/http"
 	"reflect"
-	"strings"
 
 	admissionv1 "k8s.io/api/admission/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/spell"
 )
 
 // maxReview is the most bytes of a review, which holds two versions of an object.
@@ -39,32 +39,49 @@ func handler(decide func(*admissionv1.AdmissionRequest) *admissionv1.AdmissionRe
 }
 
 func judge(r *admissionv1.AdmissionRequest) *admissionv1.AdmissionResponse {
-	answer := &admissionv1.AdmissionResponse{UID: r.UID, Allowed: true}
-	if r.Operation == admissionv1.Delete {
-		return answer
-	}
-	switch err := k8s.Check(r.Object.Raw); {
-	case err == nil:
-		answer.Warnings = traps(r.Object.Raw)
-	case hasNoEffect(r.Object.Raw) && (r.Operation == admissionv1.Create || hasNoEffect(r.OldObject.Raw)):
-		// Cilium admits it too. After a version with rules, it would silently open the pods.
-		answer.Warnings = strings.Split(err.Error(), "\n")
-	case r.Operation == admissionv1.Update && sameRules(r.Object.Raw, r.OldObject.Raw) && k8s.Check(r.OldObject.Raw) != nil:
-		// A refusal would keep a finalizer from being removed.
-		answer.Warnings = strings.Split(err.Error(), "\n")
-	default:
-		answer.Allowed, answer.Result = false, &metav1.Status{Code: http.StatusBadRequest, Message: err.Error()}
+	warnings, refusal := check(r)
+	answer := &admissionv1.AdmissionResponse{UID: r.UID, Allowed: refusal == nil, Warnings: warnings}
+	if refusal != nil {
+		answer.Result = &metav1.Status{Code: http.StatusBadRequest, Message: refusal.Error()}
 	}
 	return answer
 }
 
 func advise(r *admissionv1.AdmissionRequest) *admissionv1.AdmissionResponse {
-	answer := judge(r)
-	if !answer.Allowed {
-		lines := strings.Split("Weir only audits, and would refuse this object if it enforced:\n"+answer.Result.Message, "\n")
-		answer.Allowed, answer.Result, answer.Warnings = true, nil, lines[:min(len(lines), maxWarnings)]
+	warnings, refusal := check(r)
+	if refusal != nil {
+		warnings = append([]string{"Weir only audits, and would refuse this object if it enforced:"}, asWarnings(refusal)...)
+		warnings = warnings[:min(len(warnings), maxWarnings)]
 	}
-	return answer
+	return &admissionv1.AdmissionResponse{UID: r.UID, Allowed: true, Warnings: warnings}
+}
+
+// check returns the warnings with which a request is admitted, or the reason to refuse it.
+func check(r *admissionv1.AdmissionRequest) (warnings []string, refusal error) {
+	if r.Operation == admissionv1.Delete {
+		return nil, nil
+	}
+
+	err := k8s.Check(r.Object.Raw)
+	switch {
+	case err == nil:
+		return traps(r.Object.Raw), nil
+	case hasNoEffect(r.Object.Raw) && (r.Operation == admissionv1.Create || hasNoEffect(r.OldObject.Raw)):
+		// Cilium admits it too. After a version with rules, it would silently open the pods.
+		return asWarnings(err), nil
+	case r.Operation == admissionv1.Update && sameRules(r.Object.Raw, r.OldObject.Raw) && k8s.Check(r.OldObject.Raw) != nil:
+		// A refusal would keep a finalizer from being removed.
+		return asWarnings(err), nil
+	}
+	return nil, err
+}
+
+// asWarnings returns one warning for each of the joined errors. A warning may have no control character.
+func asWarnings(err error) (warnings []string) {
+	for _, e := range k8s.Errors(err) {
+		warnings = append(warnings, spell.Printable(e.Error()))
+	}
+	return warnings
 }
 
 func hasNoEffect(object []byte) bool {

@@ -217,19 +217,22 @@ func (s Selector) String() string {
 	}
 	parts := make([]string, len(s.requirements))
 	for i, r := range s.requirements {
-		name := r.Source + ":" + r.Key
-		switch {
-		case r.Operator == Exists:
-			parts[i] = name
-		case r.Operator == DoesNotExist:
-			parts[i] = "!" + name
-		case r.Operator == In && len(r.Values) == 1:
-			parts[i] = name + "=" + r.Values[0]
-		case r.Operator == NotIn && len(r.Values) == 1:
-			parts[i] = name + "!=" + r.Values[0]
-		default:
-			parts[i] = name + " " + r.Operator.String() + " (" + strings.Join(r.Values, ",") + ")"
-		}
+		parts[i] = r.Text(r.Source + ":" + r.Key)
 	}
 	return strings.Join(parts, ", ")
+}
+
+// Text prints the requirement with a name in place of its source and key.
+func (r Requirement) Text(name string) string {
+	switch {
+	case r.Operator == Exists:
+		return name
+	case r.Operator == DoesNotExist:
+		return "!" + name
+	case r.Operator == In && len(r.Values) == 1:
+		return name + "=" + r.Values[0]
+	case r.Operator == NotIn && len(r.Values) == 1:
+		return name + "!=" + r.Values[0]
+	}
+	return name + " " + r.Operator.String() + " (" + strings.Join(r.Values, ",") + ")"
 }

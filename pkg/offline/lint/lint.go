@@ -260,22 +260,14 @@ func (l *linter) add(o *k8s.Object, opts k8s.Options) {
 }
 
 func (l *linter) refused(o *k8s.Object, err error) {
-	if joined, ok := err.(interface{ Unwrap() []error }); ok {
-		for _, e := range joined.Unwrap() {
-			l.refused(o, e)
+	for _, e := range k8s.Errors(err) {
+		f := Problem(o.File, o.Line, "", e.Error())
+		if fe, ok := errors.AsType[*k8s.FieldError](e); ok {
+			f = Problem(fe.File, fe.Line, fe.Path, fe.Problem)
 		}
-		return
-	}
-	var fe *k8s.FieldError
-	if errors.As(err, &fe) {
-		f := Problem(fe.File, fe.Line, fe.Path, fe.Problem)
 		f.Resource = o.Resource
 		l.found = append(l.found, f)
-		return
 	}
-	f := Problem(o.File, o.Line, "", err.Error())
-	f.Resource = o.Resource
-	l.found = append(l.found, f)
 }
 
 // specsOf returns the specs of an object with their paths, in the order in which

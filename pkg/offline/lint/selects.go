@@ -296,9 +296,22 @@ func describe(rs []labels.Requirement) string {
 	}
 	out := make([]string, len(rs))
 	for i, r := range rs {
-		text := strings.ReplaceAll(labels.NewSelector(r).String(), labels.KeyNamespaceLabels+".", "namespace label ")
-		text = strings.ReplaceAll(text, labels.KeyPodNamespace, "namespace")
-		out[i] = strings.ReplaceAll(strings.ReplaceAll(text, "k8s:", ""), "any:", "")
+		out[i] = r.Text(writtenKey(r))
 	}
 	return strings.Join(out, ", ")
+}
+
+// writtenKey returns the key of a requirement without what the translation has added.
+func writtenKey(r labels.Requirement) string {
+	key := r.Key
+	if label, ok := strings.CutPrefix(key, labels.KeyNamespaceLabels+"."); ok {
+		key = "namespace label " + label
+	} else if key == labels.KeyPodNamespace {
+		key = "namespace"
+	}
+
+	if r.Source == labels.SourceK8s || r.Source == labels.SourceAny {
+		return key
+	}
+	return r.Source + ":" + key
 }

@@ -42,3 +42,17 @@ func (e *FieldError) Error() string {
 	}
 	return spell.Printable(strings.Join(append(parts, e.Problem), ": "))
 }
+
+// Errors returns the single errors that errors.Join has put together, at any depth; none for nil.
+func Errors(err error) (single []error) {
+	switch e := err.(type) {
+	case nil:
+		return nil
+	case interface{ Unwrap() []error }:
+		for _, inner := range e.Unwrap() {
+			single = append(single, Errors(inner)...)
+		}
+		return single
+	}
+	return []error{err}
+}
