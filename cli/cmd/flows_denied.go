@@ -26,7 +26,7 @@ func (a *app) flowsDenied() *cobra.Command {
 		Short: "list the denied connections that still lack a rule",
 		Args:  exactArgs(0),
 		Long: "The list has the denials of the last hour, each client with the command that allows just these. " +
-			"A denial leaves the list once a rule allows it, it succeeds, a deny rule matches it, or one of its ends is gone.\n\n" +
+			"A denial leaves the list once both ends allow it, a deny rule matches it, or an hour has passed since its last attempt.\n\n" +
 			"Exit codes: 0 the list is empty; 1 it is not; 2 the denials of a node are missing. " +
 			"See https://weirnet.github.io/weir/denials/#see-what-is-denied",
 		Example: "  weir flows denied --live -n shop   # (needs a cluster)",
@@ -130,8 +130,8 @@ func unlistedDenials(open recording.OpenDenials) (lines []string) {
 	if open.ByRule > 0 {
 		lines = append(lines, "not listed: "+spell.Count(open.ByRule, "connection")+" that a deny rule stops; see weir flows history")
 	}
-	if open.Gone > 0 { // a workload that is scaled to zero, or the pod of a workflow, may come back
-		lines = append(lines, "not listed: "+spell.Count(open.Gone, "denial")+" whose client or server has no pod now; see weir flows history")
+	if open.Gone > 0 {
+		lines = append(lines, "not listed: "+spell.Count(open.Gone, "denial")+" of an earlier run, or of a deleted namespace or node; see weir flows history")
 	}
 	if open.Unknown > 0 { // a short Job may end before other nodes know it
 		lines = append(lines, "not listed: "+spell.Count(open.Unknown, "denial")+" of a pod that the server's node did not know; see weir flows history")

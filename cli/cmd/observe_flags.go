@@ -1,6 +1,7 @@
 package cmd
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
@@ -86,8 +87,14 @@ func inAnyNamespace(name string) string {
 	return "/" + name
 }
 
+// shownVerdicts has the values of --verdict for the words that flows and the page show.
+var shownVerdicts = map[string]string{"allowed": "allow", "denied": "dropped", "audited": "audit"}
+
 // add takes one flag, which matches if any of the fields does.
 func (c *flowConditions) add(flag string, alternatives filter.Filter) error {
+	for i, word := range alternatives["verdict"] {
+		alternatives["verdict"][i] = cmp.Or(shownVerdicts[word], word)
+	}
 	for _, field := range slices.Sorted(maps.Keys(alternatives)) {
 		if c.negate {
 			c.deny = append(c.deny, filter.Filter{field: alternatives[field]})

@@ -101,6 +101,7 @@ func parseFilters(text string) (*flowv1.Filters, error) {
 	fl := pflag.NewFlagSet("filter", pflag.ContinueOnError)
 	fl.SetOutput(io.Discard)
 	conditions.addFlags(fl)
+	fl.Uint32("last", 0, "begin the view Flows with this `NUMBER` of flows") // the page reads it
 	words, err := shlex.Split(text)
 	if err == nil {
 		err = fl.Parse(words)

@@ -93,7 +93,7 @@ type Row struct {
 	Open       bool `json:"open,omitzero"`
 	OpenDirect bool `json:"openDirect,omitzero"`
 
-	// Review is set only in an answer to a request for it, and only on denied rows.
+	// Review is set only in an answer to a request for it. On a row that is not denied, it is about the other end.
 	Review Review `json:"review,omitempty"`
 
 	Example Example `json:"example"`

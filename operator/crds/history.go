@@ -13,7 +13,7 @@ import (
 const historyCRD = `
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
-metadata: {name: weirhistories.weir.net, labels: {` + v1alpha1.SchemaLabel + `: "1"}}
+metadata: {name: weirhistories.weir.net, labels: {` + v1alpha1.SchemaLabel + `: "2"}}
 spec:
   group: weir.net
   scope: Cluster
@@ -39,6 +39,7 @@ spec:
             properties:
               maxBytes: {type: integer, description: The room for the record.}
               left: {type: string, format: date-time, description: Since when the node has had no agent.}
+              inherited: {type: string, maxLength: 65536, description: "The recent denials of departed nodes, which this node's agent counts."}
           copy:
             type: object
             required: [record]

@@ -2,6 +2,8 @@ package endpoint
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -59,6 +61,7 @@ type status struct {
 	ring     []StatusEntry
 	next     int // where the next entry goes once the ring is full
 	timeline map[regeneration.Station]Passage
+	start    map[regeneration.Station]Passage // the timeline when the endpoint first became ready; nil before
 }
 
 func newStatus() *status { return &status{timeline: map[regeneration.Station]Passage{}} }
@@ -87,6 +90,9 @@ func (s *status) set(p Passage) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.timeline[p.Station] = p
+	if s.start == nil && p.Station == regeneration.StationReady && p.Done && p.Error == "" {
+		s.start = maps.Clone(s.timeline)
+	}
 }
 
 // Note adds an entry to the endpoint's status log.
@@ -134,6 +140,28 @@ func (e *Endpoint) Timeline() []Passage {
 	var out []Passage
 	for _, s := range regeneration.Stations() {
 		if p, ok := e.status.timeline[s]; ok {
+			out = append(out, p)
+		}
+	}
+	return out
+}
+
+// StartTimeline is Timeline without the builds after the first one.
+func (e *Endpoint) StartTimeline() []Passage {
+	last := e.Timeline()
+	e.status.mu.Lock()
+	defer e.status.mu.Unlock()
+	if e.status.start == nil {
+		return last
+	}
+
+	stations := regeneration.Stations()
+	afterReady := stations[slices.Index(stations, regeneration.StationReady)+1:]
+	var out []Passage
+	for _, p := range last {
+		if first := e.status.start[p.Station]; first.Done {
+			out = append(out, first)
+		} else if first.Station != "" || slices.Contains(afterReady, p.Station) {
 			out = append(out, p)
 		}
 	}

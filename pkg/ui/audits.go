@@ -13,7 +13,6 @@ import (
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/pkg/hubble/wire"
 	"github.com/weirnet/weir/pkg/labels"
 )
 
@@ -66,26 +65,7 @@ func (a *auditReview) review(ctx context.Context, s *snapshot) {
 		}
 	}
 
-	s.allowedNow = s.examplesByEdge(examples)
-}
-
-// examplesByEdge turns the examples of rows into those of their edges. An edge stays audited if one of its rows does.
-func (s *snapshot) examplesByEdge(ofRows map[string]string) map[edgeKey]string {
-	ofEdges := map[edgeKey]string{}
-	for name, example := range ofRows {
-		key := keyOf(s.edgeOf(s.rows[name]))
-		other, listed := ofEdges[key]
-
-		switch {
-		case !listed:
-			ofEdges[key] = example
-		case example == stillAudited || other == stillAudited:
-			ofEdges[key] = stillAudited
-		default:
-			ofEdges[key] = min(example, other) // the same one at each reading
-		}
-	}
-	return ofEdges
+	s.allowedNow = examples
 }
 
 // askAgents begins with the rows that have waited longest.
@@ -191,18 +171,4 @@ func (t endTexts) of(e *history.End) string {
 	text, _ := json.Marshal(own) // it has only plain fields
 	t[e] = string(text)
 	return t[e]
-}
-
-// clearAudits counts the audits of connections that are allowed by now as allowed. An audit that is newer than the record stays.
-func (s *snapshot) clearAudits(edges wire.Map) {
-	for key, e := range edges {
-		example := s.allowedNow[key]
-		if example == "" || e.Audited == 0 || e.Denied > 0 || e.Time.AsTime().After(s.Until) {
-			continue
-		}
-
-		e.Allowed += e.Audited
-		e.Audited = 0
-		e.Flow = example
-	}
 }

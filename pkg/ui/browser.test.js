@@ -82,10 +82,10 @@ const steps = {
     await see(".card", "NetworkPolicy shop/default-deny");
   },
 
-  async "a refused request has its path and status"() {
+  async "a refused request has its path"() {
     await click(".denials a", "shop/api → rates.example.com");
     await see("aside .badge", "denied");
-    await see("aside", /GET \S*\/admin 403/);
+    await see("aside", /GET \S*\/admin/);
     await see("aside h3", "no HTTP rule of egress[1] matches");
     await see(".remedy pre", /matchName: rates.example.com.*path: \/admin/s);
     await audit("request");

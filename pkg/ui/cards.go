@@ -9,7 +9,6 @@ import (
 	"github.com/weirnet/weir/internal/offline/selectors"
 	"github.com/weirnet/weir/internal/offline/traffic"
 	"github.com/weirnet/weir/pkg/hubble/wire"
-	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/offline/suggest"
 )
 
@@ -75,17 +74,4 @@ func (s *snapshot) shareCards(e *flowv1.Edge) {
 			w.Name = name
 		}
 	}
-}
-
-// takesPodForOutside reports whether the outside end of a ring's edge is really a pod. A flow keeps what its node knew
-// at that moment, while the history corrects this, or leaves the row out.
-func (s *snapshot) takesPodForOutside(e *flowv1.Edge) bool {
-	key := keyOf(e)
-	if isOutside, known := s.outside[key]; known {
-		return !isOutside
-	}
-
-	world := card{name: labels.NameWorld}
-	hasWorld := clientOf(key) == world || serverOf(key) == world
-	return hasWorld && e.Denied == 0 && !e.Time.AsTime().After(s.Until) && s.isWhole
 }

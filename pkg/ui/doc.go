@@ -9,8 +9,9 @@
 // opens in matrix.js.
 //
 // A cluster has too many connections to draw, so the map must know which ones need attention. The server decides that,
-// because it has the history and can ask the agents. It says which connections are routine (routine.go), which audited
-// ones are allowed by now (audits.go), and which denied ones need no action (denials.go). It also says which workloads
+// because it has the history and can ask the agents. It gives each connection one state from the rows of both
+// ends (connections.go), and each state of a pair and port its own edge (edges.go). It says which connections are
+// routine (routine.go), and which audited ones are allowed by now (audits.go). It also says which workloads
 // share a card (cards.go), are open (open.go) or settled (settled.go), who has a node's address (nodes.go), and what
 // unapplied files would cut (unapplied.go).
 //
@@ -20,7 +21,7 @@
 // # Neighbours
 //
 // cli/cmd gives it the parser of filters, the comparison of policies and the unapplied files. test/hubble
-// runs the files *.test.js in Chromium.
+// runs the files *.test.js in Chromium, and test/kube runs laptop.test.js.
 //
 // # Rules
 //

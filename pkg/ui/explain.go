@@ -12,7 +12,7 @@ import (
 )
 
 // explain answers with the explanation of a flow, a row of the history or a cell, and adds the fields "remedy", "seen",
-// "unapplied" and "hostNetwork".
+// "unapplied" and "hostNetwork". For a row it explains the state of its connection, and adds "state", "note", "others" and "moreOthers".
 func (p *Page) explain(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
 	defer cancel()
@@ -73,7 +73,12 @@ func (p *Page) requestFor(ctx context.Context, name string) (*flowv1.ExplainRequ
 		}
 		row = s.rows[name]
 		if row == nil {
-			return nil, nil, errors.New("the connection is older than the chosen time by now; choose a longer one, and click it again")
+			return nil, nil, s.missingRow()
+		}
+		if c := s.byRow[name]; c != nil {
+			row = c.shown
+			fields["state"], fields["note"] = c.state, c.note
+			fields["others"], fields["moreOthers"] = s.beside(c)
 		}
 		fields["seen"] = s.sightings(row)
 
@@ -83,6 +88,13 @@ func (p *Page) requestFor(ctx context.Context, name string) (*flowv1.ExplainRequ
 
 	event, err := json.Marshal(row.Event())
 	return &flowv1.ExplainRequest{Uuid: name, Event: string(event)}, fields, err
+}
+
+func (s *snapshot) missingRow() error {
+	if !s.isWhole {
+		return errors.New("the node that has recorded this connection may be one that does not answer; the panel fills when it is back")
+	}
+	return errors.New("the connection is older than the chosen time by now; choose a longer one, and click it again")
 }
 
 func (p *Page) judge(ctx context.Context, q *flowv1.ExplainRequest) (x *flowv1.ExplainResponse, err error) {

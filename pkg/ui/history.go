@@ -26,7 +26,9 @@ import (
 const (
 	// rowPrefix begins the name of a row where a flow has its uuid. The chosen time and a hash follow.
 	rowPrefix = "history:"
-	// minAge is how long a record is used at least. The rings supply the newer connections.
+	// minRecordAge is how long a record is used at least. The rings supply the newer denials.
+	minRecordAge = 2 * time.Second
+	// minAge is the same for the effects of unapplied files.
 	minAge = 15 * time.Second
 	// maxOlderRows bounds the records that are kept beside the newest one.
 	maxOlderRows = 200_000
@@ -51,18 +53,17 @@ type snapshot struct {
 	rows    map[string]*history.Row // by name
 	ends    map[*history.End]*flow.End
 
-	isWhole bool             // no node's rows are missing
-	cards   map[card]string  // the names of those that are shared
-	outside map[edgeKey]bool // of the edges that were recorded with an outside end: whether that is no pod
+	isWhole bool            // no node's rows are missing
+	cards   map[card]string // the names of those that are shared
 
 	apiPorts map[string]bool // on which the API servers listen, as in an edge
 
-	denials map[edgeKey]pastDenial
-	hasRows map[card]bool
-	working map[edgeKey]string // see findWorking
+	connections []*connection          // the newest first
+	byRow       map[string]*connection // by the name of each row
+	allEdges    func() map[edgeKey][]*connection
 
 	routine    map[edgeKey]string // the kinds of probes and scrapes
-	allowedNow map[edgeKey]string // of an audited edge: the name of a row that shows that it is allowed by now, or ""
+	allowedNow map[string]string  // by the name of an audited row: the name of a row that shows that it is allowed by now, or ""
 	unreviewed int                // audited rows that no agent has judged again yet
 }
 
@@ -88,25 +89,23 @@ func (c *historyCache) get(ctx context.Context, span string) (*snapshot, error) 
 	}
 
 	s := newSnapshot(record, span)
-	lifetime := max(minAge, 10*time.Since(asked))
 	c.audits.review(context.WithoutCancel(ctx), s) // other viewers get this snapshot too
+	s.connect()
 
-	s.expires = time.Now().Add(lifetime)
+	s.expires = time.Now().Add(max(minRecordAge, 10*time.Since(asked)))
 	c.keep(s)
 	return s, nil
 }
 
 func newSnapshot(record *history.Record, span string) *snapshot {
 	s := &snapshot{
-		Record:  record,
-		span:    span,
-		rows:    map[string]*history.Row{},
-		ends:    map[*history.End]*flow.End{},
-		outside: map[edgeKey]bool{},
-		denials: map[edgeKey]pastDenial{},
-		hasRows: map[card]bool{},
+		Record: record,
+		span:   span,
+		rows:   map[string]*history.Row{},
+		ends:   map[*history.End]*flow.End{},
 	}
-	s.isWhole = !slices.ContainsFunc(record.Nodes, func(n history.Coverage) bool { return n.Problem != "" && !n.Gone })
+	s.isWhole = !slices.ContainsFunc(record.Nodes, history.Coverage.IsSilent)
+	s.allEdges = sync.OnceValue(func() map[edgeKey][]*connection { return s.byEdge(anyFlow) })
 
 	recorded := record.Rows()
 	for _, row := range recorded {
@@ -119,30 +118,13 @@ func newSnapshot(record *history.Record, span string) *snapshot {
 
 	// The keys of all edges depend on these ports and on the cards.
 	s.apiPorts = apiPortsOf(recorded)
-	connections := traffic.Join(recorded)
-	s.cards = s.findSharedCards(connections)
+	s.cards = s.findSharedCards(traffic.Join(recorded))
 
-	for i, row := range history.WithPodsRecognised(recorded) {
-		s.addRow(row, recorded[i])
+	for _, row := range history.WithPodsRecognised(recorded) {
+		s.rows[s.nameOf(row)] = row
 	}
-	s.working = s.findWorking(connections)
 	s.routine = s.findRoutine()
 	return s
-}
-
-// addRow takes a row with its pods recognised, and as its node has recorded it, which is how the rings have it.
-func (s *snapshot) addRow(row, recorded *history.Row) {
-	s.rows[s.nameOf(row)] = row
-
-	own := keyOf(s.edgeOf(row))
-	s.hasRows[clientOf(own)], s.hasRows[serverOf(own)] = true, true
-	s.noteDenial(own, row)
-
-	if recorded.From.IsOutside() || recorded.To.IsOutside() || recorded.From.Forwarded {
-		key := keyOf(s.edgeOf(recorded))
-		s.outside[key] = s.outside[key] || row == recorded
-		s.noteDenial(key, row)
-	}
 }
 
 func (s *snapshot) nameOf(row *history.Row) string {
@@ -267,19 +249,6 @@ func (s *snapshot) edgeOf(row *history.Row) *flowv1.Edge {
 	nameAPIServer(edge, s.apiPorts)
 	s.shareCards(edge)
 	return edge
-}
-
-// edges returns those of the wanted rows. Each row counts once.
-func (s *snapshot) edges(wanted func(*flow.Flow) bool) wire.Map {
-	all := wire.Map{}
-	for name, row := range s.rows {
-		if wanted(s.flowOf(row)) {
-			e := s.edgeOf(row)
-			e.Flow = name
-			all.Add(e)
-		}
-	}
-	return all
 }
 
 // modes returns audit, enforce or mixed for each namespace that has pods.

@@ -5,18 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	flowv1 "github.com/weirnet/weir/api/flow/v1"
 	observerpb "github.com/weirnet/weir/api/hubble/observer"
 	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/pkg/flow"
 	"github.com/weirnet/weir/pkg/types"
 )
 
@@ -65,8 +64,6 @@ func snapshotOf(rows ...*history.Row) *snapshot {
 	return s
 }
 
-func anyFlow(*flow.Flow) bool { return true }
-
 func agentsSay(verdict string) *auditReview {
 	explain := func(context.Context, *flowv1.ExplainRequest) (*flowv1.ExplainResponse, error) {
 		return &flowv1.ExplainResponse{VerdictNow: verdict}, nil
@@ -76,16 +73,9 @@ func agentsSay(verdict string) *auditReview {
 
 func staysAudited(t *testing.T, a *auditReview, s *snapshot) bool {
 	a.review(t.Context(), s)
-	edges := s.edges(anyFlow)
-	require.NotEmpty(t, edges)
-
-	s.clearAudits(edges)
-	for _, e := range edges {
-		if e.Audited > 0 {
-			return true
-		}
-	}
-	return false
+	s.connect()
+	require.NotEmpty(t, s.connections)
+	return slices.ContainsFunc(s.connections, func(c *connection) bool { return c.state == stateAudit })
 }
 
 func TestAnAuditEndsWhenItsConnectionIsAllowed(t *testing.T) {
@@ -123,13 +113,6 @@ func TestAVerdictDoesNotCoverALaterAudit(t *testing.T) {
 	a := agentsSay("allow")
 	s := snapshotOf(call("shop/web", "shop/db", 80, audited))
 	require.False(t, staysAudited(t, a, s))
-
-	edges := s.edges(anyFlow)
-	for _, e := range edges {
-		e.Time = timestamppb.New(s.Until.Add(time.Second)) // as from the ring
-		s.clearAudits(edges)
-		require.EqualValues(t, 1, e.Audited)
-	}
 
 	a.explain = func(context.Context, *flowv1.ExplainRequest) (*flowv1.ExplainResponse, error) {
 		return nil, errors.New("no answer")

@@ -19,7 +19,8 @@ func TestTheAPIServerHasOneNameAndIsRoutine(t *testing.T) {
 	)
 
 	kinds := map[string]string{}
-	for key := range s.edges(anyFlow) {
+	s.connect()
+	for key := range s.allEdges() {
 		kinds[clientOf(key).name+" "+serverOf(key).name] = kindOf(key, s.routine, false)
 	}
 	assert.Equal(t, map[string]string{

@@ -10,6 +10,7 @@ import (
 	"io"
 	"io/fs"
 	"net/http"
+	"strconv"
 	"strings"
 	"time"
 
@@ -27,9 +28,10 @@ import (
 var files embed.FS
 
 const (
-	callTimeout = 30 * time.Second
-	maxDraft    = 1 << 20 // bytes
-	firstFlows  = 1000    // flows with which the table starts
+	callTimeout   = 30 * time.Second
+	maxDraft      = 1 << 20 // bytes
+	firstFlows    = 1000    // flows with which the table starts
+	maxFirstFlows = 5000    // as many as it keeps
 
 	contentPolicy = "default-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 )
@@ -175,7 +177,12 @@ func (p *Page) followFlows(r *http.Request, subscribed func(), lines io.Writer) 
 	if err := errors.Join(err, badTime); err != nil {
 		return err
 	}
-	q := &observerpb.GetFlowsRequest{Number: firstFlows, Follow: true, Since: begin, Whitelist: menuFilters(r), Weir: &flowv1.StreamOptions{Filters: filters, Events: true}}
+
+	number := uint64(firstFlows)
+	if last, err := strconv.ParseUint(r.FormValue("last"), 10, 32); err == nil && last > 0 { // Filters has refused a wrong one
+		number = min(last, maxFirstFlows)
+	}
+	q := &observerpb.GetFlowsRequest{Number: number, Follow: true, Since: begin, Whitelist: menuFilters(r), Weir: &flowv1.StreamOptions{Filters: filters, Events: true}}
 	return p.Source.EachFlow(r.Context(), q, subscribed, func(m *observerpb.GetFlowsResponse) error {
 		if status := m.GetNodeStatus(); status != nil {
 			return json.NewEncoder(lines).Encode(map[string]any{"type": "node", "time": m.Time.AsTime(), "text": wire.NodeNotice(status)})

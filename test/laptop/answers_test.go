@@ -71,7 +71,7 @@ func (s *enforced) wholeAnswers(t *testing.T) {
 
 	s.run(t, 0, "kubectl delete -f answers/idle.yaml; kubectl -n vault delete --force pod db-2; kubectl -n kube-system delete --force pod dns-2")
 	s.remove(t, 0, backup)
-	s.remove(t, 0, wishlist)
+	s.dismiss(t, "shop", "app: wishlist")
 }
 
 // awaitAnswer repeats a command until it gives the wanted answer, because the agents learn of a change at their own pace.

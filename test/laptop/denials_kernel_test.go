@@ -24,7 +24,7 @@ func TestLivingUnderEnforcement(t *testing.T) {
 	s := newEnforced(t, testutils.Kernel(t, apiserver.Needs()...))
 
 	t.Run("the command of an Event mends its denial", s.eventsMendDenials)
-	t.Run("a deny rule, a new label and a deleted workload each close a denial", s.denialsClose)
+	t.Run("a deny rule and a new label each close a denial, but the deletion of its pod does not", s.denialsClose)
 	t.Run("a deny rule at the other end, on another node, closes a denial too", s.otherEndDismisses)
 	t.Run("a failed Job stays in the list without its pod", s.failedJobStays)
 	t.Run("the search list of an allowed name causes no open denial", s.searchListIsNoDenial)
@@ -122,8 +122,11 @@ func (s *enforced) denialsClose(t *testing.T) {
 {apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: unwanted, namespace: vault},
   spec: {endpointSelector: {matchLabels: {app: db}}, ingressDeny: [{fromEndpoints: [{matchLabels: {app: unwanted}}]}]}}`)
 	s.run(t, 0, "kubectl -n vault label --overwrite pod mislabelled app=backup; kubectl -n vault delete --force pod deleted")
-	s.await(t, listDenials, "^0 open denials\nnot listed: 1 connection that a deny rule stops")
-	s.await(t, listDenials, "not listed: 1 denial whose client or server has no pod now; see weir flows history")
+	s.await(t, "weir why --socket "+s.Boxes[1].Socket()+" vault/deleted vault/db:80", "^weir: ")
+	s.await(t, listDenials, "^vault/deleted -> .*\n.*\n1 open denial\nnot listed: 1 connection that a deny rule stops")
+
+	s.dismiss(t, "vault", "app: deleted")
+	s.await(t, listDenials, "^0 open denials")
 	s.run(t, 2, "weir policy suggest --live --denied --for no/such", "weir flows history lists those that it has")
 	s.run(t, 0, "weir flows history", `vault/unwanted +vault/db .* denied`, `vault/deleted +vault/db .* denied`)
 }
@@ -142,7 +145,7 @@ func (s *enforced) otherEndDismisses(t *testing.T) {
 	s.server.Apply(fmt.Sprintf(policy, "no-db", "canary", "egressDeny: [{toEndpoints: [{matchLabels: {app: db}}]}]"))
 	s.await(t, listDenials, "^0 open denials")
 
-	s.run(t, 0, "kubectl -n vault delete --force pod old canary; kubectl -n vault delete cnp isolated no-old no-db")
+	s.run(t, 0, "kubectl -n vault delete --force pod old canary; kubectl -n vault delete cnp isolated")
 }
 
 func (s *enforced) failedJobStays(t *testing.T) {
@@ -228,8 +231,7 @@ func (s *enforced) scanHidesNothing(t *testing.T) {
 	s.await(t, "weir why --live shop/late shop/closed:80", "^.*: deny")
 	s.Boxes[0].Settle()
 
-	// The denials of earlier steps end when the agent notices that their pods are gone.
-	// The list makes it review those that it has just got back from its copy.
+	// The list makes the agent review the denials that it has just got back from its copy.
 	s.run(t, 1, listDenials)
 	series := regexp.MustCompile(`(?m)^\S+`)
 	expected := append(series.FindAllString(s.denialMetrics(t, 0), -1), `weir_open_denials{source_namespace="shop"}`)

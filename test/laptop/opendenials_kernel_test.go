@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -22,12 +23,13 @@ func TestADenialIsOpenWhileTheNextCallWouldFail(t *testing.T) {
 	t.Run("the whole answers are the recorded ones", s.wholeAnswers)
 	t.Run("a later success closes the denials of a name and of its bare address", s.successCloses)
 	t.Run("a head does not stand in for its replaced worker", s.rolesStayApart)
-	t.Run("a deleted Job with a generated name is gone", s.generatedJobGoes)
-	t.Run("task pods that fail in a row keep one denial open until the repair", s.failingTasksStay)
+	t.Run("a deleted Job counts until its namespace is gone", s.deletedJobStays)
+	t.Run("task pods that fail in a row keep one denial open until the repair, also after a restart", s.failingTasksStay)
+	t.Run("a denial stays open until both ends allow it", s.bothEndsCount)
 	t.Run("calls to a removed node do not count, also after a restart", s.removedNodeDoesNotCount)
 	t.Run("the server's team hears of a denial, and an administrator mends it from that Event", s.serverTeamHears)
 	t.Run("an agent that has waited for the API server names its rows later", s.lateStartNamesRows)
-	t.Run("the list and the map judge the denials of a departed node again", s.departedDenialsClose)
+	t.Run("the denials of a departed node are listed and counted until they are mended", s.departedDenialsClose)
 }
 
 // requireOpen waits until the list has a number of denials, and compares the status, the metric and the map with it.
@@ -75,6 +77,13 @@ func (s *enforced) remove(t *testing.T, node int, pod *lab.AttachedPod) {
 	}
 }
 
+// dismiss writes a deny rule for all calls of the pods with a label.
+func (s *enforced) dismiss(t *testing.T, namespace, label string) {
+	s.server.Apply(fmt.Sprintf(`---
+{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: dismissed-%s, namespace: %s},
+  spec: {endpointSelector: {matchLabels: {%s}}, egressDeny: [{toEntities: [all]}]}}`, strings.Fields(label)[1], namespace, label))
+}
+
 func ownedBy(kind, name string) string {
 	return fmt.Sprintf("ownerReferences: [{apiVersion: example.com/v1, kind: %s, name: %s, uid: a, controller: true}]", kind, name)
 }
@@ -98,7 +107,7 @@ func (s *enforced) successCloses(t *testing.T) {
 
 	require.False(t, s.reaches(api, payments))
 	s.requireOpen(t, 1)
-	s.remove(t, 0, api)
+	s.dismiss(t, "shop", "app: api")
 }
 
 func (s *enforced) rolesStayApart(t *testing.T) {
@@ -110,7 +119,7 @@ func (s *enforced) rolesStayApart(t *testing.T) {
 	require.False(t, s.reaches(worker, s.db.Addresses[0]))
 
 	s.remove(t, 0, worker)
-	s.requireOpen(t, 0)
+	s.requireOpen(t, 1)
 	start("worker-2", "worker")
 	s.requireOpen(t, 1)
 
@@ -120,24 +129,46 @@ func (s *enforced) rolesStayApart(t *testing.T) {
 	s.requireOpen(t, 0)
 }
 
-func (s *enforced) generatedJobGoes(t *testing.T) {
-	job := s.deployWith(t, 0, "blog", "hook-x7k2p-bq9zt", "labels: {job-name: hook-x7k2p}, "+ownedBy("Job", "hook-x7k2p"))
+func (s *enforced) deletedJobStays(t *testing.T) {
+	s.create(t, "namespaces", "{metadata: {name: preview}}")
+	job := s.deployWith(t, 0, "preview", "hook-x7k2p-bq9zt", "labels: {job-name: hook-x7k2p}, "+ownedBy("Job", "hook-x7k2p"))
 	require.False(t, s.reaches(job, s.db.Addresses[0]))
+	s.remove(t, 0, job)
 	s.requireOpen(t, 1)
 
-	s.remove(t, 0, job)
+	// No controller runs that would end the deletion.
+	s.run(t, 0, `kubectl delete namespace preview --wait=false
+		kubectl get namespace preview -o json | sed 's/^ *"kubernetes"$//' | kubectl replace --raw /api/v1/namespaces/preview/finalize -f -`)
+	assert.Contains(t, s.requireOpen(t, 0), "of a deleted namespace")
+}
+
+func (s *enforced) bothEndsCount(t *testing.T) {
+	const policy = `---
+{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: %s, namespace: blog},
+  spec: {podSelector: {matchLabels: {app: both}}, policyTypes: [Egress], egress: [%s]}}`
+	s.server.Apply(fmt.Sprintf(policy, "both-isolated", ""))
+	s.await(t, "weir policy list --live --node n1", "both-isolated")
+	require.False(t, s.reaches(s.deploy(t, 0, "blog", "both"), s.db.Addresses[0]))
+	assert.Contains(t, s.requireOpen(t, 1), "at egress,")
+
+	s.server.Apply(fmt.Sprintf(policy, "both-out", "{}"))
+	s.await(t, listDenials, "blog/both -> vault/db 80/TCP, at ingress,")
+
+	s.run(t, 0, allowCommand.FindString(s.requireOpen(t, 1))+" | kubectl apply -f -")
 	s.requireOpen(t, 0)
 }
 
 func (s *enforced) failingTasksStay(t *testing.T) {
-	for i, name := range []string{"ledger-sync-bq9ztx7k", "ledger-sync-m4wd82fp", "ledger-sync-zz5hj6rc"} {
+	for _, name := range []string{"ledger-sync-bq9ztx7k", "ledger-sync-m4wd82fp", "ledger-sync-zz5hj6rc"} {
 		task := s.deployWith(t, 0, "blog", name, "labels: {task: sync, run_id: "+name+"}")
 		require.False(t, s.reaches(task, s.db.Addresses[0]))
 		s.requireOpen(t, 1)
 
 		s.remove(t, 0, task)
-		s.requireOpen(t, min(i, 1))
+		s.requireOpen(t, 1)
 	}
+	require.NoError(t, s.Boxes[1].StopAgent())
+	s.startAgent(t, s.Boxes[1])
 
 	s.run(t, 0, allowCommand.FindString(s.requireOpen(t, 1))+" | kubectl apply -f -")
 	s.requireOpen(t, 0)
@@ -183,7 +214,7 @@ func (s *enforced) serverTeamHears(t *testing.T) {
 	s.run(t, 0, command+" | kubectl apply -f -")
 	s.Boxes[0].Eventually("the call passes", func() bool { return s.reaches(wanted, server.Addresses[0]) })
 	assert.Contains(t, s.requireOpen(t, 1), "blog/intruder")
-	s.remove(t, 0, other)
+	s.dismiss(t, "blog", "app: intruder")
 }
 
 func (s *enforced) lateStartNamesRows(t *testing.T) {
@@ -201,13 +232,15 @@ func (s *enforced) lateStartNamesRows(t *testing.T) {
 	s.await(t, listDenials, `blog/early -> vault/db 80/TCP.*\n.*--for blog/deployment/early `)
 	require.False(t, s.reaches(client, s.db.Addresses[0]))
 	s.requireOpen(t, 1)
-	s.remove(t, 0, client)
+	s.dismiss(t, "blog", "app: early")
 }
 
 func (s *enforced) departedDenialsClose(t *testing.T) {
 	s.startHistoryOperator(t, s.server.Admin)
-	s.await(t, "kubectl get weirhistories", "n1")
-	s.restartAgent(t, s.Boxes[0], "--history-copy")
+	s.await(t, "kubectl get weirhistories", "(?s)n1.*n2")
+	for _, b := range s.Boxes {
+		s.restartAgent(t, b, "--history-copy")
+	}
 	require.False(t, s.reaches(s.deploy(t, 0, "shop", "scanner"), s.db.Addresses[0]))
 	s.requireOpen(t, 1)
 
@@ -216,7 +249,10 @@ func (s *enforced) departedDenialsClose(t *testing.T) {
 	s.run(t, 0, "kubectl delete node n1; kubectl delete pod -A --force --field-selector spec.nodeName=n1")
 	list := s.requireListed(t, 1)
 	assert.NotContains(t, list, "not judged again")
+	s.await(t, "weir status --live", "(?s)n2: .*open denials: 1;")
+	assert.Contains(t, s.denialMetrics(t, 1), `{source_namespace="shop"} 1`)
 
 	s.run(t, 0, allowCommand.FindString(list)+" | kubectl apply -f -")
 	s.requireListed(t, 0)
+	s.await(t, "weir status --live", "n2: ok: all is well")
 }

@@ -2,6 +2,7 @@ package recording
 
 import (
 	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/internal/mesh/podname"
 	"github.com/weirnet/weir/internal/offline/inventory"
 	"github.com/weirnet/weir/internal/offline/staged"
 	"github.com/weirnet/weir/internal/offline/traffic"
@@ -22,19 +23,20 @@ func reviewByPolicies(record *history.Record, policies simulate.Sketch, cluster 
 		}
 	}
 
+	isGone := func(e *history.End, pod string) bool {
+		return e.Namespace() != "" && podname.Peer(pod) == "" && cluster.LacksNamespace(e.Namespace())
+	}
 	_, _ = staged.Judge(denied, policies, func(c *traffic.Connection, v replay.Verdict) {
 		row := c.Row
 		row.Review = reviewOfVerdict(c, v)
-
-		client := c.Client()
-		if cluster.HasGoneEnd(c) || (client.Kind == "Pod" && !cluster.MayRun(client)) {
+		if isGone(c.From, c.Example.FromPod) || isGone(c.To, c.Example.ToPod) {
 			row.Review = history.ReviewGone
 		}
 		record.Add(row)
 	})
 }
 
-// reviewOfVerdict judges as an agent does: of the end that has not denied, only deny rules count.
+// reviewOfVerdict counts only the deny rules of the other end. If a second engine blocks the call there, that end has a row of its own.
 func reviewOfVerdict(c *traffic.Connection, v replay.Verdict) history.Review {
 	j, otherEnd := v.Egress, v.Ingress
 	if c.Ingress {

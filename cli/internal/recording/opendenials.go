@@ -46,7 +46,7 @@ type OpenDenials struct {
 	Denials  []OpenDenial    `json:"denials"`
 	Older    int             `json:"older"`      // connections that still lack a rule, but were last tried earlier
 	ByRule   int             `json:"byDenyRule"` // connections that a deny rule has stopped in this time
-	Gone     int             `json:"gone"`       // connections of this time whose client or server has no pod now
+	Gone     int             `json:"gone"`       // connections of this time whose namespace or node is gone, or that a later run has replaced
 	Unknown  int             `json:"unknown"`    // connections of this time whose client the denying node did not know
 	Audited  []string        `json:"audited"`    // the namespaces with pods whose denials are let through
 	Coverage history.Summary `json:"coverage"`
@@ -62,7 +62,9 @@ func (a Agents) OpenDenials(ctx context.Context, q Query) (OpenDenials, error) {
 	engine := a.readEngine(ctx)
 	asked := Query{Namespace: q.Namespace, review: true, onlyDenied: engine.Name == ""}
 	record, err := a.History(ctx, asked)
-	if err == nil && asked.onlyDenied && hasLostNodeLately(record) { // its calls may have succeeded on other nodes since
+
+	// A lost node's calls may have succeeded on other nodes since, and an end that is not heard may deny what the other one allows.
+	if err == nil && asked.onlyDenied && (hasLostNodeLately(record) || record.MayLackAnEnd()) {
 		asked.onlyDenied = false
 		record, err = a.History(ctx, asked)
 	}

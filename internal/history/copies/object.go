@@ -45,6 +45,8 @@ type Object struct {
 type Spec struct {
 	MaxBytes int       `json:"maxBytes"`      // of Copy.Record
 	Left     time.Time `json:"left,omitzero"` // since when the node has had no agent
+	// Inherited has the recent denials of departed nodes, in the form of Copy.Record. The node's agent counts them as its own.
+	Inherited string `json:"inherited,omitempty"`
 }
 
 // Copy is written by the agent, or for an archive by the operator.

@@ -8,9 +8,10 @@
 //	                    |  |  '--Mark----------------> GetHistory
 //	                 Judge '-----Run-----------------> denialevents
 //
-// A denial is open while the next such call would fail. The Judge asks whether both ends will be there, and what the
-// policies say. The other rows give it Evidence: a later success, or further runs of a client whose pods are gone.
-// The rows of departed nodes have the same judge: a reader sends them to any agent (MarkForeign).
+// A denial is open while the next such call would fail at either end. The Judge asks what the policies say at both.
+// The other rows give it Evidence: a later success, or a later run of a client whose pod is gone.
+// The rows of departed nodes have the same judge: a reader sends them to any agent (MarkForeign), and the operator hands
+// them to one agent, which counts them (Inherit). A reader also sends the calls of which it has heard only one end (Unheard).
 //
 // In chained mode, another plugin may enforce the NetworkPolicies and drop a call before the server's node sees it.
 // So the client's node predicts the denials by Weir's policies at such a server. The call fails whichever engine

@@ -15,8 +15,8 @@ type Evidence struct {
 	IsCurrent bool
 	// HasPassed says that the same call has succeeded since.
 	HasPassed bool
-	// Repeats says that another run of the client's series was denied the same call.
-	Repeats bool
+	// HasGoneOn says that this end has let the call through since, if only in audit. So the other end has its own row.
+	HasGoneOn bool
 	// HasSuccessor says that another pod of the client's series has made the call since, with any outcome.
 	HasSuccessor bool
 }
@@ -68,25 +68,32 @@ type lookup struct {
 type callIndex struct {
 	ends   history.Set // the rows may come from several records
 	passed map[call]time.Time
+	goneOn map[call]time.Time // with any outcome but a denial
 	names  map[lookup][]string
-	series map[seriesCall]*seriesState
-}
-
-type seriesState struct {
-	last    time.Time        // of any outcome
-	denied  history.Workload // the first one found
-	repeats bool             // another one was denied too
+	series map[seriesCall]time.Time // the last denial or success
 }
 
 func newCallIndex(rows, denied []*history.Row) *callIndex {
-	x := &callIndex{passed: map[call]time.Time{}, names: map[lookup][]string{}, series: map[seriesCall]*seriesState{}}
+	x := &callIndex{
+		passed: map[call]time.Time{},
+		goneOn: map[call]time.Time{},
+		names:  map[lookup][]string{},
+		series: map[seriesCall]time.Time{},
+	}
 	asked := map[history.Key]bool{}
 	for _, r := range denied {
 		asked[questionOf(r)] = true
 	}
 
 	for _, r := range rows {
-		if asked[questionOf(r)] && (isDenied(r) || isSuccess(r)) {
+		if !asked[questionOf(r)] {
+			continue
+		}
+		if !isDenied(r) {
+			c := x.callsOf(r, nil)[0]
+			x.goneOn[c] = later(x.goneOn[c], r.Last)
+		}
+		if isDenied(r) || isSuccess(r) {
 			x.add(r)
 		}
 	}
@@ -112,19 +119,7 @@ func (x *callIndex) add(r *history.Row) {
 	}
 
 	key := seriesCallOf(r)
-	if x.series[key] == nil {
-		x.series[key] = &seriesState{}
-	}
-	s := x.series[key]
-	s.last = later(s.last, r.Last)
-
-	switch {
-	case !isDenied(r):
-	case s.denied == history.Workload{}:
-		s.denied = r.Client()
-	case s.denied != r.Client():
-		s.repeats = true
-	}
+	x.series[key] = later(x.series[key], r.Last)
 }
 
 // callsOf returns one call for a server in the cluster, and for an outside one a call for its address and for each name.
@@ -163,21 +158,14 @@ func later(a, b time.Time) time.Time {
 	return a
 }
 
-// memory keeps what a row has shown at earlier reviews, because its example has only the newest pod and address.
+// memory keeps what a row has shown at earlier reviews, because its example has only the newest address.
 type memory struct {
-	client  history.Workload
-	repeats bool
-	passed  time.Time
-	closed  time.Time // the last attempt that a success has closed
+	passed time.Time
+	closed time.Time // the last attempt that a success has closed
 }
 
 // evidence returns all but IsCurrent, and updates the memory of the row.
 func (x *callIndex) evidence(r *history.Row, m *memory) Evidence {
-	series := x.series[seriesCallOf(r)]
-	hasNewClient := m.client != history.Workload{} && m.client != r.Client()
-
-	m.client = r.Client()
-	m.repeats = m.repeats || hasNewClient || series.repeats
 	m.passed = later(m.passed, x.lastSuccess(r))
 
 	// If a denial comes again after a success, one replica may be failing while another succeeds.
@@ -188,7 +176,7 @@ func (x *callIndex) evidence(r *history.Row, m *memory) Evidence {
 
 	return Evidence{
 		HasPassed:    m.closed.Equal(r.Last),
-		Repeats:      m.repeats,
-		HasSuccessor: series.last.After(r.Last),
+		HasGoneOn:    x.goneOn[x.callsOf(r, nil)[0]].After(r.Last),
+		HasSuccessor: x.series[seriesCallOf(r)].After(r.Last),
 	}
 }

@@ -99,9 +99,9 @@ func TestTheDenialOfABareAddressStaysClosedWhenTheAddressMoves(t *testing.T) {
 
 func TestRunsFormASeriesIfOnlyGeneratedPartsOfTheirNamesDiffer(t *testing.T) {
 	for names, want := range map[[2]string]Evidence{
-		{"hook-x7k2p", "hook-bqzzt"}:           {Repeats: true, HasSuccessor: true},
-		{"build-41", "build-42"}:               {Repeats: true, HasSuccessor: true},
-		{"sync-a1e0f3c-1", "sync-9abcdef-1"}:   {Repeats: true, HasSuccessor: true},
+		{"hook-x7k2p", "hook-bqzzt"}:           {HasSuccessor: true},
+		{"build-41", "build-42"}:               {HasSuccessor: true},
+		{"sync-a1e0f3c-1", "sync-9abcdef-1"}:   {HasSuccessor: true},
 		{"backup-db", "backup-files"}:          {},
 		{"backup-s3-x7k2p", "backup-r2-bqzzt"}: {},
 	} {
@@ -127,4 +127,10 @@ func TestTheAddressOfADepartedNodeIsFreeAfterAnHourOrForANewNode(t *testing.T) {
 		}
 		assert.Equal(t, []bool{false, true, false, true, false}, states)
 	})
+}
+
+func TestACallInAuditLeavesTheOtherEndToItsOwnNode(t *testing.T) {
+	denial := attempt(history.Denied, 10)
+	assert.True(t, evidenceOfFirst(&memory{}, denial, attempt(history.Audited, 5)).HasGoneOn)
+	assert.False(t, evidenceOfFirst(&memory{}, denial, attempt(history.Audited, 20)).HasGoneOn)
 }

@@ -13,7 +13,9 @@ import (
 	"github.com/weirnet/weir/internal/identity/peerkind"
 	"github.com/weirnet/weir/internal/why/rejudge"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/target"
 	"github.com/weirnet/weir/pkg/why"
 	"github.com/weirnet/weir/pkg/workload"
 )
@@ -25,7 +27,7 @@ type Judge struct {
 	Chained   chained.Settings
 }
 
-// Judge is a JudgeFunc. Of the end that has not denied, only deny rules count; it has a row of its own once it denies too.
+// Judge is a JudgeFunc. A denial is allowed only if both ends allow it.
 func (j Judge) Judge(row *history.Row, evidence Evidence) Verdict {
 	rows := j.Explainer.Pods.Tables
 	if isSynced, _ := rows.Synced(rows.DB.ReadTxn()); !isSynced { // every pod would seem gone
@@ -37,7 +39,8 @@ func (j Judge) Judge(row *history.Row, evidence Evidence) Verdict {
 
 	client := j.presentEnd(row.From, row.Example.FromPod, row.Example.FromAddr)
 	server := j.presentEnd(row.To, row.Example.ToPod, row.Example.ToAddr)
-	if !server.runs || !j.mayCallAgain(row, client, evidence) {
+	isReplaced := !client.runs && evidence.HasSuccessor // the later row tells how the next run will fare
+	if isReplaced || !j.mayReturn(row.From, client) || !j.mayReturn(row.To, server) {
 		return Verdict{Review: history.ReviewGone}
 	}
 	if evidence.HasPassed {
@@ -47,38 +50,25 @@ func (j Judge) Judge(row *history.Row, evidence Evidence) Verdict {
 	// A new label mends a denial as well as a new rule does.
 	event := row.Event()
 	event.Source.Labels, event.Destination.Labels = client.labels, server.labels
-	review := j.review(row, event, evidence.IsCurrent)
+	v := j.review(row, event, evidence)
 	searched := row.SearchedNames(j.hasNamespace)
 	isAllowed := func(name string) bool {
 		event.L7.Query = name
-		return j.review(row, event, false) == history.ReviewAllowed
+		return j.review(row, event, Evidence{HasGoneOn: true}).Review == history.ReviewAllowed
 	}
-	if review == history.ReviewOpen && slices.ContainsFunc(searched, isAllowed) {
-		review = history.ReviewAllowed
+	if v.Review == history.ReviewOpen && slices.ContainsFunc(searched, isAllowed) {
+		v = Verdict{Review: history.ReviewAllowed}
 	}
-	return Verdict{
-		Review:    review,
-		ClientPod: client.pod,
-		ServerPod: server.pod,
-		Searched:  searched,
-	}
+
+	v.ClientPod, v.ServerPod = client.pod, server.pod
+	v.Searched = searched
+	return v
 }
 
-// mayCallAgain reports whether a further call like that of the row is to be expected.
-func (j Judge) mayCallAgain(row *history.Row, client presentEnd, evidence Evidence) bool {
-	w := row.Client()
-	switch {
-	case client.runs:
-		return true
-	case evidence.HasSuccessor: // its row tells how the next run will fare
-		return false
-	case client.pod != nil:
-		return true
-	}
-
-	// Failed pods are often deleted at once. A Job with a generated name comes only once, unless its series shows otherwise.
-	isScheduled := w.Kind == "CronJob" || (w.Kind == "Job" && w == seriesOf(row))
-	return (isScheduled || evidence.Repeats) && j.hasNamespace(w.Namespace)
+// mayReturn reports whether an end can take part in a further call. Failed pods are often deleted at once, and a workload
+// may be scaled to zero, so a pod counts while its namespace exists.
+func (j Judge) mayReturn(e *history.End, present presentEnd) bool {
+	return present.runs || present.pod != nil || j.hasNamespace(e.Namespace())
 }
 
 func (j Judge) hasNamespace(name string) bool {
@@ -87,39 +77,74 @@ func (j Judge) hasNamespace(name string) bool {
 	return found
 }
 
-func (j Judge) review(row *history.Row, event gen.Event, isCurrent bool) history.Review {
-	if !isCurrent {
+func (j Judge) review(row *history.Row, event gen.Event, evidence Evidence) Verdict {
+	if !evidence.IsCurrent {
 		event.Outcome = "" // the explainer then supposes a new lookup of the name
 	}
-	request, err := rejudge.Request(event.L7)
+	own, other, err := j.judgeEnds(row, event)
 	if err != nil {
-		return history.ReviewOpen
-	}
-	result, err := j.Explainer.Explain(why.Question{Flow: &event, Proto: row.Protocol, Request: request, VerdictOnly: true})
-	if err != nil {
-		return history.ReviewOpen
-	}
-
-	answer := result.Answers[0]
-	subject, judgement := answer.From, answer.Explanation.Egress
-	otherEnd := answer.Explanation.Ingress
-	if row.Ingress {
-		subject, judgement = answer.To, answer.Explanation.Ingress
-		otherEnd = answer.Explanation.Egress
+		return Verdict{Review: history.ReviewOpen}
 	}
 
 	// Such a row lacks what may have decided, such as a query. So the verdict of its last attempt is the better evidence.
 	isPartial := row.Widened() || row.Request.Protocol != ""
+	isEnforced := own.judgement != nil && !own.Audit
 
 	switch {
-	case judgement == nil || subject.Audit:
-		return history.ReviewAllowed
-	case rejudge.IsDenyRule(judgement), rejudge.IsDenyRule(otherEnd) && !row.Widened():
-		return history.ReviewDenyRule
-	case judgement.Verdict != types.Allow, allowall.Is(judgement.Decider().Resource), isPartial && isCurrent:
-		return history.ReviewOpen
+	case own.deniesByRule(), rejudge.IsDenyRule(other.judgement) && !row.Widened():
+		return Verdict{Review: history.ReviewDenyRule}
+	case own.denies(), isEnforced && isPartial && evidence.IsCurrent:
+		return Verdict{Review: history.ReviewOpen}
+	case other.denies() && !evidence.HasGoneOn:
+		return Verdict{Review: history.ReviewOpen, OtherEndsRule: other.rule()}
 	}
-	return history.ReviewAllowed
+	return Verdict{Review: history.ReviewAllowed}
+}
+
+// judgedEnd is one end of a row under the present policies.
+type judgedEnd struct {
+	target.End
+	judgement *explain.Judgement // nil: no policy governs it, or it cannot be judged here
+}
+
+// denies reports whether the user's policies stop the call. What only the emergency switch allows counts as denied.
+func (e judgedEnd) denies() bool {
+	if e.judgement == nil || e.Audit {
+		return false
+	}
+	return e.judgement.Verdict != types.Allow || allowall.Is(e.judgement.Decider().Resource)
+}
+
+func (e judgedEnd) deniesByRule() bool { return !e.Audit && rejudge.IsDenyRule(e.judgement) }
+
+func (e judgedEnd) rule() string { return e.judgement.Decider().String() }
+
+// judgeEnds returns the end that has recorded a row, and the other one.
+func (j Judge) judgeEnds(row *history.Row, event gen.Event) (own, other judgedEnd, err error) {
+	request, err := rejudge.Request(event.L7)
+	if err != nil {
+		return own, other, err
+	}
+	result, err := j.Explainer.Explain(why.Question{Flow: &event, Proto: row.Protocol, Request: request, VerdictOnly: true})
+	if err != nil {
+		return own, other, err
+	}
+
+	answer := result.Answers[0]
+	client := j.withAudit(judgedEnd{answer.From, answer.Explanation.Egress}, row.From)
+	server := j.withAudit(judgedEnd{answer.To, answer.Explanation.Ingress}, row.To)
+	if row.Ingress {
+		return server, client, nil
+	}
+	return client, server, nil
+}
+
+// withAudit gives a pod without an endpoint on this node the mode of its namespace.
+func (j Judge) withAudit(e judgedEnd, recorded *history.End) judgedEnd {
+	if e.Endpoint == 0 && j.Chained.On && !j.Chained.Enforces(recorded.Namespace()) {
+		e.Audit = true
+	}
+	return e
 }
 
 // presentEnd is what has become of an end of a row.

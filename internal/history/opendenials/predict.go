@@ -45,7 +45,7 @@ func (t *Tracker) predictedDenials(rows []*history.Row) (denials []*history.Row)
 			}
 			p.attempt = row.Last
 			if p.rule != "" {
-				p.denial = deniedOnArrival(*row, p.rule)
+				p.denial = new(row.DeniedAtOtherEnd(p.rule, ""))
 			}
 		}
 
@@ -72,13 +72,6 @@ func (t *Tracker) addPredicted(record *history.Record) {
 func (t *Tracker) mayBeBlocked(row *history.Row, now time.Time) bool {
 	isRecent := row.Last.After(t.started) && now.Sub(row.Last) <= history.DenialLifetime
 	return isRecent && !row.Ingress && !isDenied(row) && row.Request.Protocol == "" && !row.Widened() && row.To.Namespace() != ""
-}
-
-func deniedOnArrival(row history.Row, rule string) *history.Row {
-	row.Ingress = true
-	row.Outcome = history.Denied
-	row.Example.Rule = rule
-	return &row
 }
 
 // Predict is a PredictFunc for a server that a NetworkPolicy isolates, in a namespace that Weir enforces.

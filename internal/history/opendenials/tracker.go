@@ -1,6 +1,7 @@
 package opendenials
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -34,6 +35,8 @@ type Recorder interface {
 // Verdict is the result of judging a row again.
 type Verdict struct {
 	Review history.Review
+	// OtherEndsRule is set if the row's end lets the call pass, and the review is that of the other end.
+	OtherEndsRule string
 	// The pods of the ends, or replicas of them; nil: there is no such object.
 	ClientPod, ServerPod *workload.Pod
 	// Searched has the result of Row.SearchedNames.
@@ -59,12 +62,16 @@ type datedVerdict struct {
 
 // Tracker is safe for concurrent use.
 type Tracker struct {
-	// Predict may be nil. Set it before Run.
+	// Predict and Unheard may be nil. Set them before Run.
 	Predict PredictFunc
+	Unheard UnheardFunc
 
 	recorder Recorder
 	judge    JudgeFunc
 	started  time.Time
+
+	inherited  atomic.Pointer[[]*history.Row]
+	hasNewRows chan struct{} // signals a change of inherited
 
 	changed   chan struct{}
 	changedAt atomic.Int64             // of the policies, in Unix nanoseconds
@@ -77,7 +84,14 @@ type Tracker struct {
 
 // New returns a tracker that knows no denial until it runs.
 func New(recorder Recorder, judge JudgeFunc) *Tracker {
-	t := &Tracker{recorder: recorder, judge: judge, started: time.Now(), changed: make(chan struct{}, 1)}
+	t := &Tracker{
+		recorder:   recorder,
+		judge:      judge,
+		started:    time.Now(),
+		hasNewRows: make(chan struct{}, 1),
+		changed:    make(chan struct{}, 1),
+	}
+	t.inherited.Store(new([]*history.Row))
 	t.open.Store(&[]Denial{})
 	return t
 }
@@ -85,6 +99,13 @@ func New(recorder Recorder, judge JudgeFunc) *Tracker {
 // PoliciesChanged asks for a review. It never waits.
 func (t *Tracker) PoliciesChanged() {
 	t.changedAt.Store(time.Now().UnixNano())
+	wait.Signal(t.changed)
+}
+
+// Inherit replaces the rows of departed nodes whose denials this node counts. It never waits.
+func (t *Tracker) Inherit(rows []*history.Row) {
+	t.inherited.Store(&rows)
+	wait.Signal(t.hasNewRows)
 	wait.Signal(t.changed)
 }
 
@@ -103,6 +124,7 @@ func (t *Tracker) Run(ctx context.Context, report func(context.Context, []Denial
 		if !hasRecent && t.Predict == nil {
 			select {
 			case <-t.recorder.Denied():
+			case <-t.hasNewRows:
 			case <-ctx.Done():
 			}
 		}
@@ -120,32 +142,42 @@ func (t *Tracker) Mark(record *history.Record) {
 	mark(record, verdicts)
 }
 
-// MarkForeign gives reviews to the denied rows of nodes that cannot answer. It uses none of this node's rows, so all agents agree.
+// MarkForeign gives reviews to the denied rows of nodes that cannot answer, and to the rows that ask about an unheard end.
+// It uses none of this node's rows, so all agents agree.
 func (t *Tracker) MarkForeign(record *history.Record) {
 	denied := slices.DeleteFunc(slices.Clone(record.Rows()), func(r *history.Row) bool { return !isDenied(r) })
 	calls := newCallIndex(record.Rows(), denied)
 
 	begin := time.Now()
 	verdicts := map[history.Key]datedVerdict{}
-	for _, row := range denied {
-		if time.Since(begin) > answerBudget {
-			break
+	for _, row := range record.Rows() {
+		switch {
+		case time.Since(begin) > answerBudget:
+		case row.Review == history.ReviewUnheard && t.Unheard != nil:
+			verdicts[row.Key] = datedVerdict{Verdict: t.Unheard(row, record.Nodes, t.hasMetPolicies(row))}
+		case row.Review == "" && isDenied(row):
+			verdicts[row.Key] = datedVerdict{Verdict: t.judge(row, calls.evidence(row, &memory{}))}
 		}
-		verdicts[row.Key] = datedVerdict{Verdict: t.judge(row, calls.evidence(row, &memory{}))}
 	}
 
 	closeSearchedNames(denied, verdicts)
 	mark(record, verdicts)
 }
 
+// mark replaces the reviews of rows. A denial by the other end becomes a row of that end, which is where a reader looks for it.
 func mark(record *history.Record, verdicts map[history.Key]datedVerdict) {
-	for _, row := range record.Rows() {
-		if review := verdicts[row.Key].Review; review != "" {
-			marked := *row
-			marked.Review = review
-			record.Add(marked)
+	var marked history.Set
+	for _, r := range record.Rows() {
+		row := *r
+		v := verdicts[row.Key]
+		row.Review = cmp.Or(v.Review, row.Review)
+		if v.OtherEndsRule != "" {
+			marked.Add(row.DeniedAtOtherEnd(v.OtherEndsRule, v.Review))
+			row.Review = history.ReviewAllowed
 		}
+		marked.Add(row)
 	}
+	record.Set = marked
 }
 
 // Count returns the number of open denials at the last review.
@@ -171,7 +203,7 @@ func (t *Tracker) review(since time.Time, budget time.Duration) (_ map[history.K
 	defer t.mu.Unlock()
 
 	rows := t.recorder.Rows()
-	rows = append(slices.Clip(rows), t.predictedDenials(rows)...)
+	rows = slices.Concat(rows, t.predictedDenials(rows), *t.inherited.Load())
 	denied := t.loadDenied(rows)
 	waiting := t.inTurns(denied, since)
 	calls := newCallIndex(rows, waiting)
@@ -204,7 +236,7 @@ func closeSearchedNames(denied []*history.Row, verdicts map[history.Key]datedVer
 		v := verdicts[row.Key]
 		isDeniedToo := func(name string) bool { return queries[history.Query{Client: row.Client(), Name: name}] }
 		if v.Review == history.ReviewOpen && slices.ContainsFunc(v.Searched, isDeniedToo) {
-			v.Review = history.ReviewAllowed
+			v.Review, v.OtherEndsRule = history.ReviewAllowed, ""
 			verdicts[row.Key] = v
 		}
 	}
@@ -261,6 +293,10 @@ func (t *Tracker) isCurrent(row *history.Row) bool {
 	if former.Review == history.ReviewAllowed && former.attempt.Equal(row.Last) {
 		return false
 	}
+	return t.hasMetPolicies(row)
+}
+
+func (t *Tracker) hasMetPolicies(row *history.Row) bool {
 	return row.Last.After(time.Unix(0, t.changedAt.Load()).Add(settleTime))
 }
 

@@ -134,3 +134,33 @@ func TestADenialThatComesAgainUnderTheNewPoliciesOpensAgain(t *testing.T) {
 		assert.Equal(t, []int{1, 0, 1}, counts)
 	})
 }
+
+func TestAnIdleTrackerCountsInheritedDenialsForAnHour(t *testing.T) {
+	track(t, alwaysOpen, func(t *testing.T, _ *recorded, tracker *Tracker) {
+		tracker.Inherit([]*history.Row{attempt(history.Denied, 10)})
+		time.Sleep(time.Minute)
+		assert.Equal(t, map[string]int{"shop": 1}, tracker.ByNamespace())
+
+		time.Sleep(50 * time.Minute)
+		assert.Zero(t, tracker.Count())
+	})
+}
+
+func TestADenialThatOnlyTheOtherEndKeepsIsAnsweredAsItsRow(t *testing.T) {
+	atOtherEnd := func(*history.Row, Evidence) Verdict {
+		return Verdict{Review: history.ReviewOpen, OtherEndsRule: "default deny"}
+	}
+	track(t, atOtherEnd, func(t *testing.T, r *recorded, tracker *Tracker) {
+		r.deny(pod("web"), pod("db"), 80)
+		record := &history.Record{}
+		record.Add(*r.Rows()[0])
+		tracker.Mark(record)
+
+		byIngress := map[bool]history.Review{}
+		for _, row := range record.Rows() {
+			byIngress[row.Ingress] = row.Review
+		}
+		assert.Equal(t, map[bool]history.Review{false: history.ReviewAllowed, true: history.ReviewOpen}, byIngress)
+		assert.Equal(t, 1, tracker.Count())
+	})
+}

@@ -91,6 +91,7 @@ func denialOf(r history.Row, j *explain.Judgement, engine string) history.Row {
 
 	r.Ingress = j.Direction == types.Ingress
 	r.Outcome = history.Denied
+	r.Review = ""
 	r.Request = history.Request{}
 	r.Open, r.OpenDirect = false, false
 	r.Example.Rule = rule.String()
@@ -114,7 +115,7 @@ func withDenials(rows []*history.Row, replaced map[history.Key]bool, denials []h
 
 	for _, r := range rows {
 		row := *r
-		if isBlocked[row.Key] && row.Review == history.ReviewAllowed {
+		if isBlocked[row.Key] && (row.Review == history.ReviewAllowed || row.Review == history.ReviewUnheard) {
 			row.Review = ""
 		}
 		if !replaced[row.Key] {

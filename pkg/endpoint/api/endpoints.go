@@ -139,12 +139,21 @@ func (a *Endpoints) Counters(ref id.Ref) ([]gen.RuleCounter, bool, error) {
 
 // Timeline lists the stations that an endpoint has passed.
 func (a *Endpoints) Timeline(ref id.Ref) ([]gen.Station, bool) {
+	return a.stations(ref, (*endpoint.Endpoint).Timeline)
+}
+
+// StartTimeline is Timeline for the endpoint's first build.
+func (a *Endpoints) StartTimeline(ref id.Ref) ([]gen.Station, bool) {
+	return a.stations(ref, (*endpoint.Endpoint).StartTimeline)
+}
+
+func (a *Endpoints) stations(ref id.Ref, passages func(*endpoint.Endpoint) []endpoint.Passage) ([]gen.Station, bool) {
 	e, err := a.Manager.Lookup(ref)
 	if err != nil {
 		return nil, false
 	}
 	var out []gen.Station
-	for _, p := range e.Timeline() {
+	for _, p := range passages(e) {
 		s := gen.Station{Name: string(p.Station), Started: p.Start, DurationMicros: p.Duration.Microseconds(), Error: p.Error}
 		if p.Done {
 			s.Finished = p.Start.Add(p.Duration)

@@ -45,7 +45,7 @@ func (s *Server) Explain(ctx context.Context, r *flowv1.ExplainRequest) (*flowv1
 	}
 	f, err := s.Flows.Open(ring.Query{Wanted: func(f *flow.Flow) bool { return f.HasPeers() && named(f) }}).Next(ctx)
 	if errors.Is(err, io.EOF) {
-		err = connect.NewError(connect.CodeNotFound, errors.New("the flow is not in the buffer any more; the setting flow-buffer makes the buffer larger"))
+		err = connect.NewError(connect.CodeNotFound, errors.New("the flow is not in the buffer any more, after newer flows or a restart of its agent; open its connection on the map"))
 	}
 	if err != nil {
 		return nil, err

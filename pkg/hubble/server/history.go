@@ -43,7 +43,7 @@ func (s *Server) GetHistory(ctx context.Context, r *flowv1.GetHistoryRequest, ou
 
 func isDenied(row *history.Row) bool { return row.Outcome == history.Denied }
 
-// reviewHistory judges the denied rows of other nodes.
+// reviewHistory judges the rows of other nodes, and returns those that have a review.
 func (s *Server) reviewHistory(text []byte) (*flowv1.ExplainResponse, error) {
 	if s.Denials == nil {
 		return nil, connect.NewError(connect.CodeUnimplemented, errors.New("this server judges no rows"))
@@ -54,7 +54,7 @@ func (s *Server) reviewHistory(text []byte) (*flowv1.ExplainResponse, error) {
 	}
 
 	s.Denials.MarkForeign(record)
-	record.Set = record.Where(isDenied)
+	record.Set = record.Where(func(row *history.Row) bool { return row.Review != "" })
 
 	var answer bytes.Buffer
 	err = record.Write(&answer)

@@ -23,50 +23,29 @@ func (c *Client) reviewDeparted(ctx context.Context, record *history.Record) {
 	if !slices.ContainsFunc(record.Nodes, func(n history.Coverage) bool { return n.Gone || n.FromCopy }) {
 		return
 	}
-	question := unreviewedPart(record)
-	if len(question.Rows()) == 0 {
-		return
-	}
 
 	ctx, cancel := context.WithTimeout(ctx, reviewTimeout)
 	defer cancel()
+	for _, row := range c.review(ctx, record.UnreviewedDenials(maxReviewBytes)) {
+		record.Add(*row)
+	}
+}
+
+// review returns the rows that an agent has judged; none if no agent answers.
+func (c *Client) review(ctx context.Context, question *history.Record) []*history.Row {
+	if len(question.Rows()) == 0 {
+		return nil
+	}
 
 	var text bytes.Buffer
 	_ = question.Write(&text) // a buffer takes all
 	answer, err := c.Explain(ctx, &flowv1.ExplainRequest{History: text.Bytes()})
 	if err != nil {
-		return
+		return nil
 	}
-	if reviewed, err := history.Read(bytes.NewReader(answer.History)); err == nil {
-		for _, row := range reviewed.Rows() {
-			record.Add(*row)
-		}
+	reviewed, err := history.Read(bytes.NewReader(answer.History))
+	if err != nil {
+		return nil
 	}
-}
-
-// unreviewedPart returns the newest denials without a review, and the calls that their clients' namespaces have made to the same ports.
-func unreviewedPart(record *history.Record) *history.Record {
-	type use struct {
-		namespace string
-		port      uint16
-	}
-	rows := slices.Clone(record.Rows())
-	slices.SortFunc(rows, func(a, b *history.Row) int { return b.Last.Compare(a.Last) })
-
-	part := &history.Record{Until: record.Until}
-	denied := map[use]time.Time{} // the oldest
-	for _, r := range rows {
-		if r.Review == "" && r.StillDenied() && part.Bytes() < maxReviewBytes {
-			part.Add(*r)
-			denied[use{r.From.Namespace(), r.Port}] = r.Last
-		}
-	}
-
-	for _, r := range rows {
-		oldest, isAsked := denied[use{r.From.Namespace(), r.Port}]
-		if isAsked && r.Outcome == history.Allowed && r.Last.After(oldest) && part.Bytes() < 2*maxReviewBytes {
-			part.Add(*r)
-		}
-	}
-	return part
+	return reviewed.Rows()
 }

@@ -19,6 +19,7 @@ func (c *Client) History(ctx context.Context, r *flowv1.GetHistoryRequest) (*his
 	}
 	if err == nil && r.Review {
 		c.reviewDeparted(ctx, record)
+		c.reviewUnheard(ctx, record)
 	}
 	return record, err
 }

@@ -17,14 +17,24 @@ render(html`<${Pending} />`, document.body);
 let folder = await readFolder();
 const views = folder ? { table: "Table", map: "Map" } : { map: "Map", flows: "Flows", policies: "Policies", endpoints: "Endpoints" };
 
+// The summary of an unavailable node is the error of a connection, so only the tooltip has it.
+const problemOf = (n) => (n.state == "unavailable" ? `Node ${n.name} does not answer; check its agent with weir status` : `${n.name}: ${n.state}: ${n.summary}`);
+
 function Status() {
   const { data, error } = useAnswer("status", "", 3000);
   const nodes = error ? [] : data?.nodes ?? [];
   const unwell = nodes.filter((n) => n.state != "ok");
   let text = error ?? "";
-  if (unwell.length) text = unwell.map((n) => `${n.name}: ${n.state}: ${n.summary}`).join("; ");
+  if (unwell.length) text = unwell.map(problemOf).join(". ");
   else if (nodes.length) text = nodes.length == 1 ? `Node ${nodes[0].name} is healthy` : `${count(nodes.length, "node")} are healthy`;
-  return html`<p role="status" class="status ${error || unwell.length ? "denied" : "allowed"}" title=${text}>${text}</p>`;
+  const details = unwell.map((n) => `${n.name}: ${n.summary}`).join("\n");
+  return html`<p role="status" class="status ${error || unwell.length ? "denied" : "allowed"}" title=${details || text}>${text}</p>`;
+}
+
+// takeFlag returns the value of a flag in a filter, and the filter without it.
+function takeFlag(filter, name) {
+  const flag = new RegExp(`(?:^|\\s)--${name}[= ]\\s*(\\S+)`);
+  return { value: filter.match(flag)?.[1], rest: filter.replace(flag, "").trim() };
 }
 
 function Filter({ filter, now }) {
@@ -33,7 +43,8 @@ function Filter({ filter, now }) {
   const text = typed.over == filter ? typed.text : filter;
   const apply = (next) => {
     type({});
-    location.hash = link({ filter: next.trim() });
+    const { value, rest } = takeFlag(next, "since"); // the menu shows it
+    location.hash = link({ filter: rest, since: value ?? now.since });
   };
   return html`<form class="bar" role="search" onSubmit=${(e) => (e.preventDefault(), apply(text))}>
     <${Menus} now=${now} namespaces=${data?.namespaces.map((n) => n.namespace) ?? []} live />
@@ -57,7 +68,7 @@ function View({ view, now }) {
   if (folder) return html`<${FolderView} folder=${folder} view=${view} now=${now} />${flow && html`<${CellPanel} folder=${folder} flow=${flow} />`}`;
   if (view == "policies") return html`<${Policies} id=${now.policy} />`;
   if (view == "endpoints") return html`<${Endpoints} name=${now.endpoint} />`;
-  const query = new URLSearchParams({ q: filter, namespace, verdict, since });
+  const query = new URLSearchParams({ q: filter, namespace, verdict, since, last: takeFlag(filter, "last").value ?? "" });
   return html`
     <main>
       <${Filter} filter=${filter} now=${now} />

@@ -16,7 +16,7 @@ function Timeline({ stations }) {
       <td>${s.error ? html`<span class="denied">${s.error}</span>` : html`<div class="span" style=${style} />`}</td>
     </tr>`;
   });
-  return html`<table class="timeline"><thead><tr><th>Station</th><th>Last run</th><th colspan="2">Duration</th></tr></thead><tbody>${rows}</tbody></table>`;
+  return html`<table class="timeline"><thead><tr><th>Station</th><th>Began</th><th colspan="2">Duration</th></tr></thead><tbody>${rows}</tbody></table>`;
 }
 
 const State = ({ state }) => html`<span class="badge ${state == "ready" ? "allowed" : "audit"}">${state}</span>`;
@@ -41,6 +41,6 @@ export function Endpoints({ name }) {
         text=${(e) => `${e.name} ${e.state} ${e.node} ${e.addresses}`} selected=${(e) => e.name == name} />
     </main>
     ${name && html`<${Panel} key=${name} of="endpoint" title=${name}>
-      ${chosen.length ? chosen.map((e) => html`<${Endpoint} endpoint=${e} />`) : html`<p>This pod was deleted, or runs on a node that this page does not show.</p>`}
+      ${chosen.length ? chosen.map((e) => html`<${Endpoint} endpoint=${e} />`) : html`<p>This pod was deleted, or runs on a node that ${data.unavailableNodes.length > 0 ? "does not answer" : "this page does not show"}.</p>`}
     <//>`}`;
 }

@@ -7,11 +7,12 @@ import { resultsOf, SettledSummary } from "./settled.js";
 import { applySwitches, Switches } from "./switches.js";
 import { UnappliedSummary, withEffects } from "./unapplied.js";
 
-/** @type {(e: {denied: string, audited: string}) => string} */
-const outcomeOf = (e) => (e.denied > 0 ? "denied" : e.audited > 0 ? "audit" : "allowed");
-
-/** @type {(note?: string) => object} the fields of a denied edge that needs no action for this reason */
-const closedBy = (note) => (note ? { outcome: "closed", recorded: "denied", note } : {});
+/** @type {(e: {flow: string, denied: string, audited: string}, notes: Record<string, Record<string, string>>) => object} its state, as edges.go writes it */
+function stateOf({ flow, denied, audited }, { closed, unknown }) {
+  if (closed?.[flow]) return { outcome: "closed", recorded: "denied", note: closed[flow] };
+  if (unknown?.[flow]) return { outcome: "unknown" }; // its panel says why
+  return { outcome: denied > 0 ? "denied" : audited > 0 ? "audit" : "allowed" };
+}
 
 export function MapView({ now }) {
   const { filter: q = "", since = "", namespace = "" } = now;
@@ -23,7 +24,7 @@ export function MapView({ now }) {
 
   // The switches turn routine connections into marks, and say how many.
   const { edges, marks, kept } = useMemo(() => {
-    const recorded = data?.edges.map((e) => ({ ...e, outcome: outcomeOf(e), kind: data.routine[e.flow], ...closedBy(data.closed?.[e.flow]) })) ?? [];
+    const recorded = data?.edges.map((e) => ({ ...e, kind: data.routine[e.flow], ...stateOf(e, data) })) ?? [];
     return applySwitches(withEffects(recorded, unapplied.data), now);
   }, [data, unapplied.data, now.hide, now.ports, namespace, now.workload]);
   if (!data) return html`<${Pending} error=${error} />`;

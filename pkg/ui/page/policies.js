@@ -9,13 +9,13 @@ const ReadOnly = ({ policy }) => html`
   <pre>${policy.yaml}</pre>
   <p class="muted">The UI in the cluster cannot try a change. Save your edit in a folder, and run: weir policy diff --live FOLDER</p>`;
 
-function Policy({ policy: p }) {
+function Policy({ policy: p, silent }) {
   const most = 50;
   const pods = p.pods.slice(0, most).map((name) => html`<a href=${viewLink("endpoints", { endpoint: name })}>${name}</a>`);
   return html`
     <p class="place">${place(p.file, p.line)}</p>
     <p><a href=${viewLink("flows", { namespace: "", verdict: "", filter: `--policy ${p.id}` })}>Show the flows that it decided</a></p>
-    <h3>Selects ${count(p.pods.length, "pod")}</h3>
+    <h3>Selects ${count(p.pods.length, "pod")}${silent.length > 0 && ` on the nodes that answer; those of ${silent.join(", ")} are missing`}</h3>
     <${Chips} items=${p.pods.length > most ? [...pods, "…"] : pods} />
     ${p.yaml && html`<${shared ? ReadOnly : Editor} policy=${p} />`}`;
 }
@@ -24,7 +24,9 @@ export function Policies({ id }) {
   const { data, error } = useAnswer("policies", id, 5000);
   if (!data) return html`<main><${Pending} error=${error} /></main>`;
   const chosen = data.policies.find((p) => p.id == id);
-  const cells = (p) => [html`<a href=${link({ policy: p.id })}>${fullName(p)}</a>`, p.kind, p.pods.length, p.isolates.join(", ") || "nothing", place(baseName(p.file), p.line)];
+  const silent = data.unavailableNodes;
+  const cells = (p) => [html`<a href=${link({ policy: p.id })}>${fullName(p)}</a>`, p.kind, `${p.pods.length}${silent.length > 0 ? " or more" : ""}`,
+    p.isolates.join(", ") || "nothing", place(baseName(p.file), p.line)];
   return html`
     <main>
       <${Missing} nodes=${data.unavailableNodes} error=${error} />
@@ -32,6 +34,6 @@ export function Policies({ id }) {
         text=${(p) => `${p.id} ${p.pods}`} selected=${(p) => p == chosen} />
     </main>
     ${id && html`<${Panel} key=${id} of="policy" title=${chosen ? `${chosen.kind} ${fullName(chosen)}` : id}>
-      ${chosen ? html`<${Policy} policy=${chosen} />` : html`<p>This policy is not in force.</p>`}
+      ${chosen ? html`<${Policy} policy=${chosen} silent=${silent} />` : html`<p>This policy is not in force${silent.length > 0 && " on the nodes that answer"}.</p>`}
     <//>`}`;
 }

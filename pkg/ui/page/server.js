@@ -21,7 +21,9 @@ async function failure(response) {
   if (response.ok) return "";
 
   const text = hasType(response, "text/plain") ? (await response.text()).trim() : "";
-  if (shared && response.headers.has("Weir-No-Answer")) return `Weir's relay does not answer (${text}); check the pod of weir-relay.`;
+  if (response.headers.has("Weir-No-Answer")) {
+    return shared ? `Weir's relay does not answer (${text}); check the pod of weir-relay.` : `The agent or relay does not answer; check it with weir status. (${text})`;
+  }
   return text || `The proxy answers with the status ${response.status}; check that Weir's UI runs.`;
 }
 

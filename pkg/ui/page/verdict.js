@@ -1,5 +1,5 @@
 // The panel that explains one flow.
-import { Chips, fullName, html, Panel, Pending, place, useAnswer, viewLink } from "./common.js";
+import { Chips, fullName, html, link, Panel, Pending, place, useAnswer, viewLink } from "./common.js";
 import { Outcome, peer, port, time, traffic } from "./event.js";
 import { Remedy } from "./remedy.js";
 
@@ -24,7 +24,7 @@ function Place({ file, line }) {
   return html`<p class="place"><span class="muted">${file.slice(0, file.length - name.length)}</span><b>${place(name, line)}</b></p>`;
 }
 
-function Rule({ rule, event: e }) {
+function Rule({ rule, event: e, isPast }) {
   const [p] = rule.policies;
   const verb = e.closed ? "Decided" : e.outcome == "dropped" || e.outcome == "audit" ? "Denied" : "Allowed";
   const name = `${rule.section}[${rule.index}]`;
@@ -35,7 +35,8 @@ function Rule({ rule, event: e }) {
   if (rule.kind != "default-deny" || e.closed) return html`<h3>${verb} without a rule</h3><p>${rule.text}</p>`;
   return html`
     <h3>Denied by default</h3>
-    <p>No rule allows this. <b>${peer(e.direction == "egress" ? e.source : e.destination)}</b> is isolated at ${e.direction}, because it is selected by:</p>
+    <p>${isPast ? "No rule allowed this at that time." : "No rule allows this."}${" "}
+      <b>${peer(e.direction == "egress" ? e.source : e.destination)}</b> ${isPast ? "was" : "is"} isolated at ${e.direction}, because it is selected by:</p>
     ${rule.policies.map((p) => html`<div class="card">
       <${PolicyLink} policy=${p} /><${Place} file=${p.file} line=${p.line} />
       <details><summary>YAML</summary><${Yaml} policy=${p} /></details>
@@ -48,17 +49,32 @@ const End = ({ title, end }) => html`
     ${[end.ip, end.port && `port ${end.port}`, end.service && `Service ${end.service}`, ...(end.names ?? [])].filter(Boolean).join(" · ")}</p>
   <${Chips} items=${end.labels ?? []} />`;
 
+// Others lists the further addresses, families and requests of the chosen pair and port.
+function Others({ others, more }) {
+  if (!others?.length) return null;
+  const denied = others.filter((o) => o.state == "denied").length;
+  return html`<section class="others">
+    <h3>Also on this port${denied > 0 && html`: <span class="denied">${denied}${denied == others.length && more > 0 ? "+" : ""} still denied</span>`}</h3>
+    <ul>${others.map((o) => html`<li><span class="badge ${o.state}">${o.state}</span> <a href=${link({ flow: o.flow })}>${o.text}</a>${o.note && ` (${o.note})`}</li>`)}</ul>
+    ${more > 0 && html`<p class="muted">And ${more} more; weir flows denied lists all open denials.</p>`}
+  </section>`;
+}
+
 export function Verdict({ uuid, title, children }) {
-  const { data, error } = useAnswer("flow", uuid);
+  const { data, error } = useAnswer("flow", uuid, 3000);
   if (!data) return html`<${Panel} of="flow" title="Flow"><${Pending} error=${error} /><//>`;
   const e = JSON.parse(data.event);
   const origin = data.seen ? `last on ${new Date(e.time).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "short" })}`
     : e.node ? `${time(e.time)} · node ${e.node}` : "one connection of this cell";
   const denies = data.verdictNow == "deny";
+  const otherEnd = data.judgements?.find((j) => j.denied && j.direction != e.direction);
   return html`<${Panel} of="flow" title=${title ?? `${peer(e.source)} → ${peer(e.destination)}`}>
     ${children}
-    <p><${Outcome} event=${e} /> <b>${port(e)}</b>${!e.closed && ` at ${e.direction}`} <span class="muted">· ${origin}</span></p>
+    ${error && html`<p class="notice">Out of date: ${error}</p>`}
+    <p>${data.state == "unknown" ? html`<span class="badge unknown">unknown</span>` : html`<${Outcome} event=${e} />`} <b>${port(e)}</b>${!e.closed && ` at ${e.direction}`} <span class="muted">· ${origin}</span></p>
     ${data.seen && html`<p>${data.seen}</p>`}
+    ${data.state == "unknown" && html`<p class="notice">This end lets it pass, but ${data.note}, so the connection may fail.</p>`}
+    ${otherEnd && !denies && html`<p class="notice">The present policies deny this connection at ${otherEnd.direction}.</p>`}
     ${data.unapplied && html`<h3>With the unapplied files</h3><ul class="effects">${data.unapplied.map((text) => html`<li>${text}</li>`)}</ul>`}
     ${e.source.forwarded && html`<p>The source address is a node's, and stands for an outside client.</p>`}
     ${data.hostNetwork?.length > 0 && html`<p>The source may be ${data.hostNetwork.join(" or ")}: a pod with hostNetwork has the address of its node.</p>`}
@@ -69,8 +85,9 @@ export function Verdict({ uuid, title, children }) {
     ${e.reply && html`<p>The dropped packet was a reply in a connection that was already open.</p>`}
     ${e.outcome == "audit" && html`<p class="notice">The endpoint was in audit mode, so the traffic was let through.</p>`}
     ${data.verdictNow && data.verdictNow != e.verdict && html`<p class="notice">The present policies ${data.verdictNow} this connection at ${e.direction}.</p>`}
+    <${Others} others=${data.others} more=${data.moreOthers} />
     ${data.advice && !data.remedy.obstacles && html`<h3>Dropped: ${e.reason}</h3><p>${data.advice}</p>`}
-    ${data.rules.map((rule) => html`<${Rule} rule=${rule} event=${e} />`)}
+    ${data.rules.map((rule) => html`<${Rule} rule=${rule} event=${e} isPast=${data.verdictNow == "allow"} />`)}
     ${data.seen && data.rules.length == 0 && e.rule?.text && html`<h3>Decided at that time by</h3><p>${e.rule.text}</p>`}
     <${Remedy} ...${data.remedy} />
     ${data.changes.length > 0 && html`<h3>It would ${data.remedy.yaml ? "also " : ""}be ${denies ? "allowed" : "denied"} at ${e.direction}</h3><ul>${data.changes.map((c) => html`<li>${c}</li>`)}</ul>`}

@@ -71,6 +71,9 @@ type Keeper struct {
 
 	missingSince map[string]time.Time // of the agent's pod, by node
 	expiredAt    time.Time
+
+	handed   map[string]string // the versions of the departed nodes' objects whose denials the heir has
+	handedAt time.Time
 }
 
 // New watches the agents of a namespace until ctx ends. The keeper keeps departed nodes for a number of days.
@@ -129,7 +132,7 @@ func (k *Keeper) Sync(ctx context.Context) error {
 		k8s.IgnoreRace(k.noteReopened(ctx, ofNodes, nodes)),
 		k8s.IgnoreRace(k.noteDepartures(ctx, ofNodes, present, nodes)),
 		k8s.IgnoreRace(k.shareRoom(ctx, ofNodes, archives, joined)),
-		k8s.IgnoreRace(k.foldIfDue(ctx, ofNodes)),
+		k8s.IgnoreRace(k.handOverAndFold(ctx, ofNodes, present)),
 	)
 }
 

@@ -37,7 +37,7 @@ type Objects interface {
 	Patch(ctx context.Context, o copies.Object, field string, value any) (copies.Object, error)
 }
 
-// Writer needs all its exported fields.
+// Writer needs all its exported fields but Heir.
 type Writer struct {
 	Node     string
 	Recorder Recorder
@@ -45,6 +45,7 @@ type Writer struct {
 	Warnings *health.Registry
 	// IsLeaving reports whether the node takes no new pods, and IsDrained whether it runs no workload any more.
 	IsLeaving, IsDrained func() bool
+	Heir                 *Heir
 
 	object  *copies.Object // as it is stored, without its record; nil: it must be read
 	written time.Time
@@ -82,6 +83,9 @@ func (w *Writer) Step(ctx context.Context, now time.Time) {
 	}
 
 	err := w.sync(ctx, now, false)
+	if err == nil && w.Heir.isDue(now) {
+		err = w.readInherited(ctx)
+	}
 	if err == nil {
 		w.failingSince = time.Time{}
 		w.Warnings.Clear(codeUncopied, "")
@@ -172,11 +176,23 @@ func SurvivesDrain(owner string) bool {
 	return strings.HasPrefix(owner, "DaemonSet/") || strings.HasPrefix(owner, "Node/")
 }
 
-// read fetches the object by an empty patch, which etcd does not see. The right to get it would cover all nodes.
-func (w *Writer) read(ctx context.Context, now time.Time) error {
+// fetch gets the object by an empty patch, which etcd does not see. The right to get it would cover all nodes.
+func (w *Writer) fetch(ctx context.Context) (copies.Object, error) {
 	var named copies.Object
 	named.Name = w.Node
-	object, err := w.Objects.Patch(ctx, named, "metadata", struct{}{})
+	return w.Objects.Patch(ctx, named, "metadata", struct{}{})
+}
+
+func (w *Writer) readInherited(ctx context.Context) error {
+	object, err := w.fetch(ctx)
+	if err == nil {
+		w.Heir.take(object.Spec.Inherited)
+	}
+	return err
+}
+
+func (w *Writer) read(ctx context.Context, now time.Time) error {
+	object, err := w.fetch(ctx)
 	if err != nil {
 		return err
 	}
@@ -216,6 +232,7 @@ func (w *Writer) write(ctx context.Context, record *history.Record, isDrained bo
 }
 
 func (w *Writer) remember(object copies.Object, record *history.Record) {
+	w.Heir.take(object.Spec.Inherited)
 	object.Copy.Record = ""
 	w.object = &object
 

@@ -45,6 +45,7 @@ func (c Config) newTracker(rows *recorder.Recorder, explainer why.Explainer, sou
 	rows.IsDepartedNode = judge.Nodes.HasDeparted
 
 	tracker := opendenials.New(rows, judge.Judge)
+	tracker.Unheard = judge.Unheard
 	if c.Chained.On && c.Chained.EnforcesAny() {
 		tracker.Predict = judge.Predict
 	}

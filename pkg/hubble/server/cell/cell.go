@@ -117,6 +117,6 @@ func (a agent) Stations(id uint16) []gen.Station {
 	if err != nil {
 		return nil
 	}
-	stations, _ := (&endpointapi.Endpoints{Manager: a.m.Endpoints, Words: a.m.Maps.Config}).Timeline(ref)
+	stations, _ := (&endpointapi.Endpoints{Manager: a.m.Endpoints, Words: a.m.Maps.Config}).StartTimeline(ref)
 	return stations
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirnet/weir/internal/history/copies"
 	"github.com/weirnet/weir/internal/history/copies/writer"
+	"github.com/weirnet/weir/internal/history/opendenials"
 	"github.com/weirnet/weir/internal/history/recorder"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/k8s"
@@ -35,6 +36,7 @@ type modules struct {
 	Tables   *tables.Tables
 	Recorder *recorder.Recorder
 	Warnings *health.Registry
+	Denials  *opendenials.Tracker
 }
 
 func (c Config) run(ctx context.Context, m modules) error {
@@ -49,6 +51,7 @@ func (c Config) run(ctx context.Context, m modules) error {
 		Warnings:  m.Warnings,
 		IsLeaving: func() bool { return c.isLeaving(m.Tables) },
 		IsDrained: func() bool { return c.isDrained(m.Tables) },
+		Heir:      &writer.Heir{Nodes: func() []string { return nodeNames(m.Tables) }, Inherit: m.Denials.Inherit},
 	}
 	select {
 	case <-m.Recorder.Loaded():
@@ -56,6 +59,13 @@ func (c Config) run(ctx context.Context, m modules) error {
 	case <-ctx.Done():
 	}
 	return nil
+}
+
+func nodeNames(rows *tables.Tables) (names []string) {
+	for node := range rows.Nodes.All(rows.DB.ReadTxn()) {
+		names = append(names, node.Name)
+	}
+	return names
 }
 
 func (c Config) isLeaving(rows *tables.Tables) bool {

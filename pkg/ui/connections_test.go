@@ -2,7 +2,10 @@ package ui
 
 import (
 	"cmp"
+	"maps"
 	"path"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -24,23 +27,25 @@ func recordedAt(until time.Time, rows ...*history.Row) *snapshot {
 	return newSnapshot(record, "")
 }
 
-// drawn returns the colour or the note of each pair of cards.
+// drawn returns the colours or the notes of each pair of cards.
 func drawn(s *snapshot, ring ...*flowv1.Edge) map[string]string {
-	edges := s.edges(anyFlow)
-	for _, e := range ring {
-		if !s.takesPodForOutside(e) {
-			edges.Add(e)
+	s.connect()
+	d := s.draw(anyFlow, &flowv1.GetMapResponse{Edges: ring})
+
+	colours := map[string][]string{}
+	for _, e := range d.edges {
+		colour := cmp.Or(d.unknown[e.Flow], "green")
+		if e.Denied > 0 {
+			colour = cmp.Or(d.closed[e.Flow], "red")
 		}
+		pair := path.Join(e.Source.Namespace, e.Source.Name) + " " + path.Join(e.Destination.Namespace, e.Destination.Name)
+		colours[pair] = append(colours[pair], colour)
 	}
-	notes := s.closeDenials(edges)
 
 	pairs := map[string]string{}
-	for _, e := range edges {
-		colour := "green"
-		if e.Denied > 0 {
-			colour = cmp.Or(notes[e.Flow], "red")
-		}
-		pairs[path.Join(e.Source.Namespace, e.Source.Name)+" "+path.Join(e.Destination.Namespace, e.Destination.Name)] = colour
+	for pair, all := range colours {
+		slices.Sort(all)
+		pairs[pair] = strings.Join(all, ", ")
 	}
 	return pairs
 }
@@ -51,6 +56,7 @@ func TestOnlyOpenDenialsAreRed(t *testing.T) {
 		history.ReviewOpen:     "red",
 		"":                     "red",
 		history.ReviewAllowed:  "green",
+		history.ReviewUnheard:  "the client's node is not heard",
 		history.ReviewGone:     "was denied; a workload is gone",
 		history.ReviewDenyRule: "by a deny rule",
 	} {
@@ -66,13 +72,13 @@ func TestOnlyOpenDenialsAreRed(t *testing.T) {
 	assert.Equal(t, "red", drawn(half)[pair], "only one end is mended")
 
 	mended := recordedAt(noon, call(web, db, 80, denied(history.ReviewAllowed)))
-	assert.Equal(t, "red", drawn(mended, mended.edgeOf(call(web, db, 80, denied(""), later)))[pair], "it was denied again")
+	assert.Equal(t, "green, red", drawn(mended, mended.edgeOf(call(web, db, 80, denied(""), later)))[pair], "it was denied again")
 }
 
 func TestAFlowWhosePodWasNamedLaterIsNotRedBesideItsRow(t *testing.T) {
 	s := recordedAt(noon, call("shop/web", "shop/db", 80, denied(history.ReviewAllowed)))
 	nameless := call("shop/identity 270", "shop/db", 80, denied(""))
-	assert.Equal(t, "was denied before its pod had a name", drawn(s, s.edgeOf(nameless))["shop/identity 270 shop/db"])
+	assert.NotContains(t, drawn(s, s.edgeOf(nameless)), "shop/identity 270 shop/db")
 
 	fresh := call("shop/new", "shop/db", 80, denied(""), later)
 	assert.Equal(t, "red", drawn(s, s.edgeOf(fresh))["shop/new shop/db"], "the next record will have it")
@@ -115,4 +121,47 @@ func TestReleasesAndRunsShareACard(t *testing.T) {
 		call("shop/web", "shop/db", 80),
 	)
 	assert.Equal(t, map[string]string{"shop/cart shop/db": "green", "shop/migrate shop/db": "green", "shop/web shop/db": "green"}, drawn(s))
+}
+
+func get(path string) func(*history.Row) {
+	return func(r *history.Row) { r.Request = history.Request{Protocol: "HTTP", Method: "GET", Path: path} }
+}
+
+func TestAPairAndPortShowsEveryStateThatItHolds(t *testing.T) {
+	const web, db = "shop/web", "shop/db"
+	open := denied(history.ReviewOpen)
+	ipv6 := func(r *history.Row) { r.IPv6 = true }
+	unheard := func(r *history.Row) { r.Review = history.ReviewUnheard }
+	inPeer := func(r *history.Row) { r.Example.ToPod = "shop/db-0@west" }
+	withVersion := func(r *history.Row) { r.From.Labels = append(r.From.Labels, "k8s:version=2") }
+
+	for name, c := range map[string]struct {
+		rows []*history.Row
+		want string
+	}{
+		"two addresses":                               {[]*history.Row{call("192.0.2.7", db, 80, atIngress), call("192.0.2.8", db, 80, atIngress, open)}, "green, red"},
+		"two families":                                {[]*history.Row{call(web, db, 80), call(web, db, 80, ipv6, open)}, "green, red"},
+		"two requests":                                {[]*history.Row{call(web, db, 80), call(web, db, 80, get("/a")), call(web, db, 80, get("/b"), open)}, "green, red"},
+		"only a denied request":                       {[]*history.Row{call(web, db, 80), call(web, db, 80, get("/b"), open)}, "red"},
+		"a request whose connection is denied":        {[]*history.Row{call(web, db, 80, get("/a")), call(web, db, 80, atIngress, open)}, "red"},
+		"a client's label that only the server keeps": {[]*history.Row{call(web, db, 80), call(web, db, 80, atIngress, withVersion, open)}, "red"},
+		"a server that is not heard":                  {[]*history.Row{call(web, db, 80, unheard), call(web, db, 80, get("/a"))}, noteNoServer},
+		"a server in another cluster":                 {[]*history.Row{call(web, db, 80, inPeer)}, notePeer},
+	} {
+		assert.Equal(t, []string{c.want}, slices.Collect(maps.Values(drawn(recordedAt(noon, c.rows...)))), name)
+	}
+}
+
+func TestAMendedRequestListsTheDenialsThatRemain(t *testing.T) {
+	mended := call("shop/web", "shop/db", 80, get("/a"), denied(history.ReviewAllowed))
+	open := call("shop/web", "shop/db", 80, get("/b"), denied(history.ReviewOpen))
+	s := recordedAt(noon, mended, open, call("shop/web", "shop/db", 81, denied(history.ReviewOpen)))
+	s.connect()
+
+	chosen := s.byRow[s.nameOf(mended)]
+	assert.Equal(t, history.Allowed, chosen.shown.Outcome)
+
+	others, more := s.beside(chosen)
+	assert.Equal(t, []listed{{Flow: s.nameOf(open), Text: "GET /b", State: stateDenied}}, others)
+	assert.Zero(t, more)
 }
