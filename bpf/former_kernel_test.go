@@ -8,7 +8,6 @@ import (
 	"github.com/cilium/ebpf"
 
 	"github.com/weirnet/weir/pkg/drop"
-	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/testutils"
 )
 

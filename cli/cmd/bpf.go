@@ -4,10 +4,8 @@ package cmd
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 	"slices"
 	"time"
 

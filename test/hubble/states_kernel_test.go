@@ -30,7 +30,9 @@ func TestThePageShowsWhatThePacketsGetOnTwoNodes(t *testing.T) {
 		require.NoError(t, ns.Do(exec.Command(weir, "lab", "down", "--dir", dir).Run))
 	})
 
-	peer := func(node string) string { return "--peer=" + node + "=unix://" + dir + "/nodes/" + node + "/run/hubble.sock" }
+	peer := func(node string) string {
+		return "--peer=" + node + "=unix://" + dir + "/nodes/" + node + "/run/hubble.sock"
+	}
 	background(t, ns, "weir-relay", peer("n1"), peer("n2"), "--node-timeout=1m").await("Serving flows")
 	relayed := background(t, ns, "weir", "ui", "--server=127.0.0.1:4245")
 	ofClientNode := background(t, ns, "weir", "ui", "--socket", dir+"/nodes/n1/run/weir.sock")

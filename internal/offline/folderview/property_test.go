@@ -158,7 +158,7 @@ func probeEnds(before, after *View) (ends []probeEnd) {
 func (e probeEnd) isAmong(names []string) bool {
 	holds := func(block string) bool {
 		p, err := netip.ParsePrefix(block)
-		return block == simulate.WorldName || (err == nil && p.Contains(e.before.Addr))
+		return block == target.World || (err == nil && p.Contains(e.before.Addr))
 	}
 	return slices.ContainsFunc(names, func(name string) bool {
 		block, holes, _ := strings.Cut(strings.TrimSuffix(name, ")"), " (except ")

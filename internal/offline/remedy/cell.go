@@ -150,9 +150,9 @@ func (o *offer) add(grant suggest.Grant) error {
 
 	object := result.Objects[0]
 	text, notWritten := yaml.Marshal(object.Value)
-	policies, err := k8s.Translate(object, k8s.Options{ClusterName: grant.Subject.Cluster})
+	translation, err := k8s.Translate(object, k8s.Options{ClusterName: grant.Subject.Cluster})
 	o.documents = append(o.documents, text)
-	o.added = append(o.added, policies...)
+	o.added = append(o.added, translation.Policies...)
 	o.note(result.Notes...)
 	return errors.Join(notWritten, err)
 }

@@ -117,8 +117,8 @@ func (o *offer) peersOf(party simulate.Party, subjects []simulate.End) (peers su
 }
 
 // blocksOf names all outside addresses by their entity, which also matches the clients that a node forwards.
-func (o *offer) blocksOf(blocks []simulate.Region) suggest.Peers {
-	isPart := func(r simulate.Region) bool { return r.Prefix.Bits() > 0 || len(r.Except) > 0 }
+func (o *offer) blocksOf(blocks []target.Region) suggest.Peers {
+	isPart := func(r target.Region) bool { return r.Prefix.Bits() > 0 || len(r.Except) > 0 }
 	if len(blocks) == 2 && !slices.ContainsFunc(blocks, isPart) {
 		return suggest.Peers{Entities: []string{labels.NameWorld}}
 	}
@@ -127,7 +127,7 @@ func (o *offer) blocksOf(blocks []simulate.Region) suggest.Peers {
 	for _, name := range o.Cluster.Names() {
 		ends, _ := o.Cluster.Ends(name)
 		for _, e := range ends {
-			holds := func(r simulate.Region) bool { return r.Holds(e.Addr) }
+			holds := func(r target.Region) bool { return r.Holds(e.Addr) }
 			peers.BlocksHoldPods = peers.BlocksHoldPods || slices.ContainsFunc(blocks, holds)
 		}
 	}

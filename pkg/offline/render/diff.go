@@ -371,8 +371,7 @@ func DiffLines(d simulate.Difference) (lines []string) {
 const maxSection = 2500
 
 // summary writes the first items of each section.
-func summary(b *bufio.Writer, d simulate.Difference) {
-	const most = 5
+func summary(b *bufio.Writer, d simulate.Difference, most int) {
 	fmt.Fprintf(b, "### Network policy: %s\n", DiffHeadline(d))
 	for _, s := range markdownStyle.sections(d) {
 		fmt.Fprintf(b, "\n**%s**\n\n", s.title)
@@ -390,6 +389,6 @@ func summary(b *bufio.Writer, d simulate.Difference) {
 // DiffSummary writes the part of a pull request's comment that has a heading of level 3 and the first changes of each kind.
 func DiffSummary(w io.Writer, d simulate.Difference) error {
 	b := bufio.NewWriter(w)
-	summary(b, d)
+	summary(b, d, 5)
 	return b.Flush()
 }

@@ -31,10 +31,10 @@ type Cell struct {
 // Party is the ends of a row or a column. It has either Members or Blocks.
 type Party struct {
 	Name    string
-	Members []string // pods, hosts, entities or DNS names, as the table writes them
-	Blocks  []Region // without the blocks and hosts that have a row or a column of their own
+	Members []string        // pods, hosts, entities or DNS names, as the table writes them
+	Blocks  []target.Region // without the blocks and hosts that have a row or a column of their own
 
-	regions []Region // of Blocks, without those that the table has only left to the world
+	regions []target.Region // of Blocks, without those that the table has only left to the world
 }
 
 // Cell returns a cell of a table that was made with Query.KeepCells, and whose destination is no Service or Ingress.
@@ -67,7 +67,7 @@ func (l *layout) party(g *group, shown []*group) Party {
 }
 
 // withoutHosts adds the addresses of outside hosts to the exceptions of the regions around them.
-func (c *Cluster) withoutHosts(regions []Region) []Region {
+func (c *Cluster) withoutHosts(regions []target.Region) []target.Region {
 	addrs := slices.SortedFunc(maps.Keys(c.ends), netip.Addr.Compare)
 	addrs = slices.DeleteFunc(addrs, func(a netip.Addr) bool { return !c.ends[a].Labels.HasWorld() })
 
@@ -298,7 +298,7 @@ func (p Party) divide(names []string) (own, others []string) {
 	for _, name := range names {
 		block, _, _ := strings.Cut(name, " ")
 		_, err := netip.ParsePrefix(block)
-		if err == nil || block == WorldName || slices.Contains(p.Members, name) {
+		if err == nil || block == target.World || slices.Contains(p.Members, name) {
 			own = append(own, name)
 		} else {
 			others = append(others, name)

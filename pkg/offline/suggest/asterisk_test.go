@@ -39,7 +39,7 @@ func TestOnlyWideningMakesPatternsOfNames(t *testing.T) {
 
 	for _, sent := range []string{"*.storage.example", "**.storage.example", "*"} {
 		for want, e := range map[string]gen.Event{"192.0.2.1": callTo(sent), "mine.storage.example": callTo(sent, "mine.storage.example")} {
-			for _, text := range []string{ofRow(e), textOf(From([]gen.Event{e}, nil, Options{})), textOf(AllowBeside(e, types.Egress, nil))} {
+			for _, text := range []string{ofRow(e), textOf(From([]gen.Event{e}, nil, Options{})), textOf(AllowBeside(e, types.Egress, nil, Surroundings{}))} {
 				require.Contains(t, text, want)
 				require.NotContains(t, text, `"toFQDNs":[{"matchPattern"`)
 				require.NotContains(t, text, "*.storage")

@@ -65,7 +65,7 @@ func TestARemedyHoldsAfterASwitchoverAndIsolatesNoOtherPod(t *testing.T) {
 	e := gen.Event{Type: gen.EventDrop, Proto: "TCP", Source: app("shop/orders"), Destination: instance("pg-1", "primary")}
 	e.Destination.Port = 5432
 
-	egress, err := suggest.AllowBeside(e, types.Egress, nil)
+	egress, err := suggest.AllowBeside(e, types.Egress, nil, suggest.Surroundings{})
 	require.NoError(t, err)
 	isolation, err := k8s.NewObject(&networkingv1.NetworkPolicy{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "isolate"},
@@ -76,7 +76,7 @@ func TestARemedyHoldsAfterASwitchoverAndIsolatesNoOtherPod(t *testing.T) {
 	assert.Empty(t, cut(t, egress, call{from: e.Source, to: instance("pg-2", "replica"), port: 5432}))
 	assert.NotEmpty(t, cut(t, egress, call{from: e.Source, to: app("data/other"), port: 5432}))
 
-	ingress, err := suggest.AllowBeside(e, types.Ingress, nil)
+	ingress, err := suggest.AllowBeside(e, types.Ingress, nil, suggest.Surroundings{})
 	require.NoError(t, err)
 	assert.False(t, translate(t, ingress.Objects)[0].IsolatesIngress)
 }
