@@ -4,7 +4,7 @@ GO ?= go
 BIN := $(CURDIR)/bin
 # A build calls "git status", whose lock would touch .git. Go would then repeat the tests that look at that directory.
 export GIT_OPTIONAL_LOCKS := 0
-FUZZ ?= ./pkg/proxy/... ./pkg/policy/l7 ./internal/proxy/http1 ./internal/proxy/tlsproxy ./internal/proxy/syngate ./internal/linux/xtables
+FUZZ ?= ./proxy/... ./pkg/proxy/... ./pkg/policy/l7 ./pkg/datapath/xtables
 FUZZTIME ?= 2m
 MODES ?= WEIR_TEST_FLAGS=--routing=vxlan WEIR_TEST_FLAGS=--share-prefixes-from=1 WEIR_TEST_FLAGS=--kube-proxy-replacement=full WEIR_TEST_STORE=kube
 # A command for xargs -P that prints its output in one piece.
@@ -12,13 +12,13 @@ WHOLE = bash -c 'out=$$($(1) "$$@" 2>&1); code=$$?; printf "== %s\n%s\n" "$$*" "
 # Runs unit tests with a fixed seed, and leaves out the packages without tests from the output.
 UNIT = set -o pipefail; WEIR_KERNEL_TESTS=skip RAPID_SEED=$${RAPID_SEED:-1} $(GO) test -vet=off $(1) | sed '/\[no test files\]$$/d'
 # The packages with goroutines or locks that their unit tests use.
-CONCURRENT := ./pkg/endpoint/{.,cell,counters,creator,metadata,regenerator,restorer}
+CONCURRENT := ./pkg/endpoint/{.,cell,creator,metadata,regenerator,restorer}
 CONCURRENT += ./pkg/endpointmanager ./pkg/identity/cache ./pkg/ipcache ./pkg/ipam ./pkg/policy/repository ./pkg/health
-CONCURRENT += ./pkg/hubble/cell ./pkg/hubble/parser ./pkg/hubble/ring ./pkg/service ./pkg/sharing ./internal/ingest ./internal/proxy/podnames
-CONCURRENT += ./internal/mesh/{importer,inquiry,paths,peers,services} ./internal/egress/{failover,router}
-CONCURRENT += ./internal/service/speaker/rollcall ./internal/history/{denialevents,opendenials,recorder}
+CONCURRENT += ./pkg/flow/{cell,parser,ring} ./pkg/service ./pkg/sharing ./pkg/source/ingest ./proxy/podnames
+CONCURRENT += ./operator/mesh/{importer,services} ./pkg/mesh/{inquiry,peers} ./pkg/egress/router
+CONCURRENT += ./speaker/gossip ./pkg/history/{opendenials,recorder}
 # The tests on kubelets and in guests have targets of their own.
-SUBJECTS := $(filter-out kube kernels machines,$(sort $(patsubst test/%/,%,$(dir $(wildcard test/*/*_test.go)))))
+SUBJECTS := $(filter-out arch kube kernels machines,$(sort $(patsubst test/%/,%,$(dir $(wildcard test/*/*_test.go)))))
 L7_SERVERS = $$(test/l7/servers.sh)
 CROSS ?= darwin-amd64 windows-amd64
 PLATFORMS ?= linux-amd64 linux-arm64 darwin-amd64 darwin-arm64 windows-amd64
@@ -62,10 +62,10 @@ DEBS += qemu-system-x86 xz-utils kmod e2fsprogs
 WITH_NPM := docs hubble l7
 WITHOUT_KUBE := box cases compat conntrack dataplane differential docs drift hubble l7 portable projects routes run
 # The packages whose tests compile on macOS too.
-PORTABLE := ./pkg/{labels,identity,types,flow/...,fqdn,loadbalancer,ui,filesource,filesource/lastgood,arch,atomicfile,offline/...}
-PORTABLE += ./pkg/policy/{.,api,explain,k8s,l7,oracle,repository,types} ./cli/{connectivity,folder,remote,sysdump,unmanaged}
-PORTABLE += ./internal/{history,ingest,objects,why/whytext} ./internal/offline/{folderview,gate,migration,recorded,remedy,traffic}
-UNIT_PACKAGES = $(if $(filter linux,$(shell $(GO) env GOOS)),$$($(GO) list ./... | grep -v /weir/test/) ./test/box ./test/cases ./test/projects ./test/run,$(PORTABLE))
+PORTABLE := ./offline/... ./cli/{checks,kubeclient,sysdump,ui} ./test/arch
+PORTABLE += ./pkg/{labels,identity,types,flow,history,proxy/fqdn,service/loadbalancer,util/atomicfile}
+PORTABLE += ./pkg/policy/{.,api,explain,k8s,l7,oracle,repository,types,whytext} ./pkg/source/{filesource,ingest,lastgood,objects}
+UNIT_PACKAGES = $(if $(filter linux,$(shell $(GO) env GOOS)),$$($(GO) list ./... | grep -v /weir/test/) ./test/arch ./test/box ./test/cases ./test/projects ./test/run,$(PORTABLE))
 
 .PHONY: help deps debs build cross demo lab test soak bench image kube test-kube test-chained test-encryption conformance conformance-mcs day lint generate
 .PHONY: package go fresh race kernels machines small-machines
@@ -96,7 +96,7 @@ debs: go bpffs
 
 npm:
 	@install/debs.sh $(LINT_DEBS)
-	@[ pkg/ui/node_modules/.package-lock.json -nt pkg/ui/package-lock.json ] || (cd pkg/ui && npm ci --no-audit --no-fund)
+	@[ cli/ui/node_modules/.package-lock.json -nt cli/ui/package-lock.json ] || (cd cli/ui && npm ci --no-audit --no-fund)
 
 # A machine with another clang, or without Debian's packages, builds with what it has.
 objects: go
@@ -116,7 +116,7 @@ build: node-binaries ## compile the data plane, and the programs into bin/
 	@echo "building weir-operator, weir-relay and weir-speaker"
 	@$(GO) build $(RACE) $(STAMP) -o $(BIN)/weir-operator ./operator $(QUIET)
 	@$(GO) build $(RACE) $(STAMP) -o $(BIN)/weir-relay ./relay $(QUIET)
-	@$(GO) build $(RACE) $(STAMP) -o $(BIN)/weir-speaker ./cmd/weir-speaker $(QUIET)
+	@$(GO) build $(RACE) $(STAMP) -o $(BIN)/weir-speaker ./speaker $(QUIET)
 
 cross: # compile weir for macOS and Windows into bin/SYSTEM-PROCESSOR/; CROSS chooses the targets
 	@for t in $(CROSS); do GOOS=$${t%-*} GOARCH=$${t#*-} $(GO) build -o $(BIN)/$$t/weir$$(GOOS=$${t%-*} $(GO) env GOEXE) ./cmd/weir || exit 1; done
@@ -192,7 +192,7 @@ soak-cluster: deps build kube # the long tests of several nodes and clusters (ro
 	@$(LONG_TESTS) -run "RareCombinations|ChangesOfMode" ./test/twin
 
 soak-packages: deps build # the long tests of single packages, and their properties with new seeds (root)
-	@$(LONG_TESTS) $$($(GO) list ./pkg/... | grep -v /pkg/proxy) ./bpf ./cli/internal/mesh ./install ./internal/history/otlp ./internal/mesh/importer
+	@$(LONG_TESTS) $$($(GO) list ./pkg/... | grep -v /pkg/proxy) ./bpf ./cli/{mesh,ui} ./daemon/preflight ./install ./offline/... ./operator/mesh/importer
 
 soak-builds: deps build kube # a release for each platform, go install, and planted breaks of compatibility (root)
 	@$(LONG_TESTS) ./test/compat ./test/ops
@@ -227,13 +227,13 @@ fuzz: # run each fuzz target of the packages FUZZ (default: HTTP, DNS, TLS and i
 bench: deps build # measure Weir against the bare redirect in one run (root)
 	@test/kube/programs.sh bench
 	@$(GO) run ./test/bench
-	@$(GO) test -p 1 -run "^$$" -bench "DecodeAndFilter|Replay" ./pkg/hubble/ring ./cli/cmd
-	@$(GO) test -run "^$$" -bench . -benchtime 5x ./internal/history/recorder
+	@$(GO) test -p 1 -run "^$$" -bench "DecodeAndFilter|Replay" ./pkg/flow/ring ./cli/cmd
+	@$(GO) test -run "^$$" -bench . -benchtime 5x ./pkg/history/recorder
 	@PATH=$$PATH:$(L7_SERVERS) $(GO) test -run "^$$" -bench "Proxy|Peers" -benchtime 1x ./test/l7
 	@$(GO) test -run "^$$" -bench "Changes|Restart" -benchtime 1x -timeout 1h ./test/apisource/load
 	@$(GO) test -run "^$$" -bench . -benchtime 1x ./test/bench/defaults
 	@$(GO) test -run "^$$" -bench Mesh -benchtime 1x -timeout 1h ./test/mesh
-	@$(GO) test -run "^$$" -bench . -benchtime 3500x -timeout 1h ./internal/mesh/importer
+	@$(GO) test -run "^$$" -bench . -benchtime 3500x -timeout 1h ./operator/mesh/importer
 
 image: build # pack the container image into build/weir-image.tar, without a daemon; IMAGE names it
 	@install/image.sh $(IMAGE) build/weir-image.tar $(BIN)/weir*
@@ -348,8 +348,8 @@ day: kube-node image # 20 minutes of load, rollouts, an upgrade and a reboot on 
 
 lint: go npm ## gofmt, go vet, the architecture, and the linters of new files
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); exit 1; }
-	@$(GO) vet -tags faults ./pkg/fault
-	@$(GO) test ./pkg/arch
+	@$(GO) vet -tags faults ./pkg/util/fault
+	@$(GO) test ./test/arch
 	@GO=$(GO) test/lint/lint.sh
 
 generate: ## write generated code again

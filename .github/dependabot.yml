@@ -6,7 +6,7 @@ updates:
     groups:
       kubernetes: {patterns: ["k8s.io/*", "sigs.k8s.io/*", "helm.sh/*"]}
   - package-ecosystem: npm
-    directory: /pkg/ui
+    directory: /cli/ui
     schedule: {interval: monthly}
   - package-ecosystem: github-actions
     directory: /

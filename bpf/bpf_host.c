@@ -13,7 +13,7 @@
 #include "lib/ports.h"
 #include "lib/related.h"
 
-#define MARK_AGENT 0x0e000000 /* of the agent's own sockets; see pkg/datapath/netfilter */
+#define MARK_AGENT 0x0e000000 /* of the agent's own sockets; see pkg/datapath/attach */
 
 struct host_key {
 	__be32 node[4];

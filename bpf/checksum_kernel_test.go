@@ -12,7 +12,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/flow/drop"
 	"github.com/weirnet/weir/pkg/testutils"
 )
 

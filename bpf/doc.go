@@ -23,7 +23,7 @@
 // # Neighbours
 //
 // Read by pkg/datapath/loader, which adds shape.h and compiles. The structs of
-// lib/types.h have twins in pkg/maps/* and pkg/monitor; pkg/drop is generated
+// lib/types.h have twins in pkg/maps/* and pkg/flow/monitor; pkg/flow/drop is generated
 // from lib/drop_reasons.h.
 //
 // # Rules

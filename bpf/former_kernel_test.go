@@ -7,7 +7,7 @@ import (
 
 	"github.com/cilium/ebpf"
 
-	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/flow/drop"
 	"github.com/weirnet/weir/pkg/testutils"
 )
 

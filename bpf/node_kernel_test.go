@@ -17,9 +17,9 @@ import (
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/ringbuf"
 
-	"github.com/weirnet/weir/internal/datapath/objecttest"
 	"github.com/weirnet/weir/pkg/datapath/loader"
-	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/flow/drop"
+	"github.com/weirnet/weir/pkg/testutils/objecttest"
 )
 
 // Verdicts of a tc program.

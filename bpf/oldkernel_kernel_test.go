@@ -8,7 +8,7 @@ import (
 	"github.com/cilium/ebpf/btf"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/linux"
+	"github.com/weirnet/weir/pkg/bpf/linux"
 	"github.com/weirnet/weir/pkg/testutils"
 )
 

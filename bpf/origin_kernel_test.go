@@ -3,7 +3,7 @@ package bpf_test
 import (
 	"testing"
 
-	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/flow/drop"
 	"github.com/weirnet/weir/pkg/testutils"
 )
 

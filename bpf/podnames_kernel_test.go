@@ -3,9 +3,9 @@ package bpf_test
 import (
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/podnamesmap"
-	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/flow/drop"
 	"github.com/weirnet/weir/pkg/maps/namesmap"
+	"github.com/weirnet/weir/pkg/maps/podnamesmap"
 )
 
 func followsNamesOfOnePod(s *proxied) {

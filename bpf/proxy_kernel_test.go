@@ -9,12 +9,12 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"github.com/weirnet/weir/internal/podnamesmap"
-	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/flow/drop"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/maps/flowmap"
 	"github.com/weirnet/weir/pkg/maps/lbmap"
 	"github.com/weirnet/weir/pkg/maps/namesmap"
+	"github.com/weirnet/weir/pkg/maps/podnamesmap"
 	"github.com/weirnet/weir/pkg/maps/proxymap"
 	"github.com/weirnet/weir/pkg/testutils"
 )

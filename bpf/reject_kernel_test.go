@@ -6,7 +6,7 @@ import (
 	"github.com/gopacket/gopacket/layers"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/flow/drop"
 )
 
 // rejects checks the setting deny-response, for a denial at egress and for one at ingress.

@@ -11,9 +11,9 @@ import (
 	"github.com/cilium/ebpf/asm"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/datapath/objecttest"
 	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/objecttest"
 )
 
 // Linux 6.6 rounds the stack of each function up to 32 bytes and allows 512 for a chain of

@@ -15,9 +15,9 @@ import (
 	"sigs.k8s.io/yaml"
 
 	agent "github.com/weirnet/weir/daemon/cmd"
-	"github.com/weirnet/weir/internal/objects"
-	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/pkg/source/objects"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 	"github.com/weirnet/weir/pkg/version"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )

@@ -22,7 +22,7 @@ mkdir -p "$out"
 {
 	echo "Weir's programs contain the following software. 'go mod download MODULE@VERSION' fetches the source of a module."
 	section "Go" "$("$go" env GOROOT)/LICENSE"
-	section "Libraries of the web UI" "$(dirname "$0")/../pkg/ui/page/lib/LICENSES.txt"
+	section "Libraries of the web UI" "$(dirname "$0")/../cli/ui/page/lib/LICENSES.txt"
 	modules "$@" | while read -r module; do
 		dir=$cache/$(printf %s "$module" | sed 's/[A-Z]/!\L&/g')
 		[ -d "$dir" ] || "$go" mod download -C / "$module"

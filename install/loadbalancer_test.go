@@ -6,8 +6,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"sigs.k8s.io/yaml"
 
-	"github.com/weirnet/weir/internal/offline/migration"
-	"github.com/weirnet/weir/internal/service/lbconfig"
+	"github.com/weirnet/weir/offline/migration"
+	"github.com/weirnet/weir/pkg/service/lbconfig"
 )
 
 func TestOneValueStartsPoolsAndSpeakers(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/chained/survey"
+	"github.com/weirnet/weir/cli/checks"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
@@ -86,9 +86,9 @@ func fromPage(t *testing.T, page, pattern string) string {
 }
 
 func (p *plane) installOnFullNodes(t *testing.T) {
-	var report survey.Report
+	var report checks.Report
 	require.NoError(t, json.Unmarshal([]byte(p.must(t, "weir check cluster -o json")), &report))
-	i := slices.IndexFunc(report.Findings, func(f survey.Finding) bool { return f.Code == survey.NoRoom })
+	i := slices.IndexFunc(report.Findings, func(f checks.Finding) bool { return f.Code == checks.NoRoom })
 	require.NotEqual(t, -1, i, report.Findings)
 	assert.ElementsMatch(t, []string{"no-slot", "no-cpu", "no-memory"}, report.Findings[i].Nodes)
 	assert.Contains(t, report.Findings[i].Text, fromPage(t, "chained.md", `pod slots, (.*?) free`))

@@ -43,7 +43,7 @@ stage_image() {
 	debian=$(install/pinned.sh)/$processor
 	build weir-operator ./operator
 	build weir-relay ./relay
-	build weir-speaker ./cmd/weir-speaker
+	build weir-speaker ./speaker
 	install -D -t "$root/bin" "$bin"/weir* "$debian/bin/busybox"
 	install -D -m 644 "$work/source/LICENSE" "$root/usr/share/doc/weir/copyright"
 	install/licenses.sh "$root/usr/share/doc/weir" "$bin"/weir*

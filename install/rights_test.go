@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	rbacv1 "k8s.io/api/rbac/v1"
 
-	"github.com/weirnet/weir/internal/ingest/kinds"
+	"github.com/weirnet/weir/pkg/source/kinds"
 	"github.com/weirnet/weir/test/box"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/service/ingresspods"
+	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
@@ -36,7 +36,7 @@ func TestTheChartAndTheServerAcceptTheSameClients(t *testing.T) {
 		"auth", "auth/", "app=login", "auth/app", "Auth/app=login", "auth/app=a+app=b", "auth/a/b/c=d", "auth/app=-", "auth/app=$(X)",
 		"auth/a..b/c=d", "auth/app=" + strings.Repeat("x", 64),
 	} {
-		_, refused := ingresspods.Parse(entry)
+		_, refused := k8s.ParseIngressPods(entry)
 		out, err := render(t, `ui: {enabled: true, allowFrom: ["`+entry+`"]}`)
 		assert.Equal(t, refused == nil, err == nil, "%s: %.300s", entry, out)
 	}

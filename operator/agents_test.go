@@ -18,9 +18,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/internal/testmode"
-	"github.com/weirnet/weir/pkg/store/storetest"
+	"github.com/weirnet/weir/pkg/sharing/store/storetest"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/test/box"
 )

@@ -17,14 +17,14 @@ import (
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/operator/gc"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
-	"github.com/weirnet/weir/pkg/store"
-	"github.com/weirnet/weir/pkg/store/storetest"
+	"github.com/weirnet/weir/pkg/sharing/store"
+	"github.com/weirnet/weir/pkg/sharing/store/storetest"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
@@ -421,7 +421,7 @@ func (c cluster) taints() {
 	c.must("GET", "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/weir-operator", "")
 }
 
-// The test takes the Lease for a while. operator/leader tests the fence itself.
+// The test takes the Lease for a while. operator/cmd tests the fence itself.
 func (c cluster) takeOver() {
 	const lease = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/weir-operator"
 	c.operator()

@@ -7,7 +7,7 @@
 //
 // # Neighbours
 //
-// pkg/hubble/wire fills the messages; pkg/hubble/server and pkg/hubble/relay serve them.
+// pkg/flow/wire fills the messages; pkg/flow/server and pkg/flow/relay serve them.
 //
 // # Rules
 //

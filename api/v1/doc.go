@@ -8,7 +8,7 @@
 //
 // # Neighbours
 //
-// Served by pkg/api and pkg/endpoint/api, called by pkg/client.
+// Served by pkg/api and pkg/endpoint/api, called by pkg/api/client.
 //
 // # Rules
 //

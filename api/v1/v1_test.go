@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/testmode"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 )
 
 func loadSpec(t *testing.T) *openapi3.T {

@@ -5,7 +5,7 @@
  * after the pod's hook, so policy judges a presumed backend: in chained audit, and for a flow that is
  * older than its exposed frontend. In chained mode, at adoption and before enforcement, the
  * agent writes the entries anew, with no time of opening, and records the real ends, by which policy
- * then judges. Only weir_backups has these records; see internal/chained/svcflows.
+ * then judges. Only weir_backups has these records; see pkg/chained/connections.
  */
 #pragma once
 #include "called.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
-/* The part of types.h for backup.h. The Go twins are in internal/backupmap. */
+/* The part of types.h for backup.h. The Go twins are in pkg/maps/backupmap. */
 #pragma once
 #include "common.h"
 

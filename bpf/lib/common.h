@@ -12,7 +12,7 @@
 
 /* A function off the hot path. Not static, so that the verifier reads it once
  * instead of once a call and state; it must check its pointers itself. Linux 6.1 does read it
- * at each call if an argument becomes a map's key or value: see internal/linux/adapt.go. */
+ * at each call if an argument becomes a map's key or value: see pkg/bpf/linux/adapt.go. */
 #define OUT_OF_LINE __attribute__((noinline))
 
 /* Hides a value from the optimizer. BPF has no conditional move, so clang would turn

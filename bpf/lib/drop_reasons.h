@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
-/* The single list of reasons for which a packet is dropped. pkg/drop is
- * generated from it: go generate ./pkg/drop
+/* The single list of reasons for which a packet is dropped. pkg/flow/drop is
+ * generated from it: go generate ./pkg/flow/drop
  * X(name, number, short name, what happened, what to try next)
  * Events, metrics and tools use the numbers, so a number never gets a new meaning. 0 means "not dropped" and 255 counts lost events.
  */

@@ -14,7 +14,7 @@
 #define IDENTITY_UNKNOWN_PEER_POD 95 /* in the pod ranges of another cluster */
 #define IDENTITY_FORWARDED_IPV4 96
 #define IDENTITY_FORWARDED_IPV6 97
-#define IDENTITY_UNKNOWN_POD 98 /* in the pod prefix of another node; see pkg/cluster */
+#define IDENTITY_UNKNOWN_POD 98 /* in the pod prefix of another node; see pkg/node/cluster */
 #define IDENTITY_CLOSED 99 /* what the agent could not give an identity; see pkg/ipcache */
 
 static __always_inline bool is_unknown_pod(__u32 identity)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
 /* weir_podnames: HASH. An address that a DNS answer opened for one pod. The Go twins are in
- * internal/podnamesmap.
+ * pkg/maps/podnamesmap.
  */
 #pragma once
 #include <linux/types.h>

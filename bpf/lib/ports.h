@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
 /* The classes of source ports. Servers such as NFS trust the privileged ones, so a translation keeps
- * the class. internal/linux/nft/ports.go has the ranges for netfilter.
+ * the class. pkg/datapath/nft/ports.go has the ranges for netfilter.
  */
 #pragma once
 #include "common.h"

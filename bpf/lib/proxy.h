@@ -52,7 +52,7 @@ OUT_OF_LINE int find_error_leg(struct __sk_buff *skb, struct packet *p, union ct
  * drop reason. */
 OUT_OF_LINE int deliver_proxy(struct __sk_buff *skb, const struct packet *p)
 {
-	__u64 mac = 0x015249455702; /* 02:57:45:49:52:01, as in pkg/datapath/proxynet */
+	__u64 mac = 0x015249455702; /* 02:57:45:49:52:01, as in pkg/proxy */
 	__u32 device = proxy_device();
 	struct bpf_sock *listener;
 

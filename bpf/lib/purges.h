@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
 /* Addresses that have changed their owner, until a sweep has deleted the flows of the former one.
- * Meanwhile the programs take these flows for absent. See internal/conntrack/purgemap.
+ * Meanwhile the programs take these flows for absent. See pkg/maps/purgemap.
  */
 #pragma once
 #include "address.h"

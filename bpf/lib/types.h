@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
-/* Structs shared with Go. Each has a Go twin in pkg/maps/<map> (or pkg/monitor
+/* Structs shared with Go. Each has a Go twin in pkg/maps/<map> (or pkg/flow/monitor
  * for events) that a test compares with these by their BTF.
  * Addresses and ports are in network byte order where the type says __be,
  * everything else is in host byte order. No implicit padding.

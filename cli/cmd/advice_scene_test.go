@@ -16,14 +16,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/cli/internal/recording"
-	"github.com/weirnet/weir/internal/offline/denials"
-	"github.com/weirnet/weir/internal/offline/inventory"
-	"github.com/weirnet/weir/internal/offline/staged"
-	"github.com/weirnet/weir/internal/offline/traffic"
+	"github.com/weirnet/weir/cli/recording"
+	"github.com/weirnet/weir/offline/denials"
+	"github.com/weirnet/weir/offline/inventory"
+	"github.com/weirnet/weir/offline/simulate"
+	"github.com/weirnet/weir/offline/staged"
+	"github.com/weirnet/weir/offline/suggest"
+	"github.com/weirnet/weir/offline/traffic"
 	"github.com/weirnet/weir/pkg/labels"
-	"github.com/weirnet/weir/pkg/offline/simulate"
-	"github.com/weirnet/weir/pkg/offline/suggest"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/pkg/history"
 	"github.com/weirnet/weir/pkg/labels"
 )
 
@@ -324,14 +324,13 @@ func TestEachWarningWithAFlagOrACommandHasAnAdviceCase(t *testing.T) {
 	}
 
 	messages := messagesWithCommands(t,
-		"../../pkg/offline/suggest/*.go",
-		"../../internal/offline/warnings/*.go",
-		"../../internal/offline/selectors/*.go",
-		"../../internal/nsgroup/*.go",
-		"../../internal/offline/staged/*.go",
-		"../../internal/offline/inventory/*.go",
-		"../../internal/offline/denials/*.go",
-		"../internal/recording/*.go",
+		"../../offline/suggest/*.go",
+		"../../offline/warnings/*.go",
+		"../../offline/inventory/*.go",
+		"../../pkg/policy/pernamespace/*.go",
+		"../../offline/staged/*.go",
+		"../../offline/denials/*.go",
+		"../recording/*.go",
 		"policy_suggest_files.go")
 	require.Greater(t, len(messages), len(adviceCases))
 

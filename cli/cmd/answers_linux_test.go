@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/testterm"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 )
 
 // TestWholeAnswers plays the transcripts of testdata/answers, whose README describes the format.
@@ -66,7 +66,7 @@ func playTranscript(t *testing.T, shared, recorded string) string {
 		var code int
 		if args, ok := strings.CutPrefix(line, "$ weir "); ok {
 			out, code = onScreen(t, args)
-			assert.Empty(t, testterm.HardToRead(out), "even -update cannot record these lines of weir %s", args)
+			assert.Empty(t, testmode.HardToRead(out), "even -update cannot record these lines of weir %s", args)
 		} else if args, ok := strings.CutPrefix(line, "piped $ weir "); ok {
 			out, code = pipeInto(t, os.DevNull, args)
 		} else {
@@ -83,7 +83,7 @@ func playTranscript(t *testing.T, shared, recorded string) string {
 
 // onScreen runs weir on a terminal of 100 columns, and returns the screen and the exit code.
 func onScreen(t *testing.T, args string) (screen string, code int) {
-	screen = testterm.Screen(t, 100, func(terminal *os.File) { code = Execute(strings.Fields(args), terminal, terminal) })
+	screen = testmode.Screen(t, 100, func(terminal *os.File) { code = Execute(strings.Fields(args), terminal, terminal) })
 	return screen, code
 }
 

@@ -11,11 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/cli/connectivity"
-	"github.com/weirnet/weir/cli/internal/kubeclient"
-	"github.com/weirnet/weir/cli/remote"
-	"github.com/weirnet/weir/cli/unmanaged"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/cli/checks"
+	"github.com/weirnet/weir/cli/kubeclient"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 func (a *app) checkCluster() *cobra.Command {
@@ -23,7 +21,7 @@ func (a *app) checkCluster() *cobra.Command {
 }
 
 // clusterFlags adds the flags for the context and the agents' namespace, and opens the cluster before the command runs.
-func clusterFlags(c *cobra.Command, cluster *remote.Cluster) {
+func clusterFlags(c *cobra.Command, cluster *kubeclient.Cluster) {
 	defer groupFlags(c.Flags(), clusterFlagGroup)()
 	var o kubeclient.Options
 	kubeconfigFlags(c.Flags(), &o)
@@ -36,24 +34,24 @@ func clusterFlags(c *cobra.Command, cluster *remote.Cluster) {
 
 // openCluster uses the kubeconfig, or else a pod's service account. Only without both does it run
 // kubectl, because that of k3s and of MicroK8s has a configuration of its own.
-func openCluster(o kubeclient.Options, agentNamespace string) (remote.Cluster, error) {
+func openCluster(o kubeclient.Options, agentNamespace string) (kubeclient.Cluster, error) {
 	kube, err := kubeclient.New(o)
 	if errors.Is(err, kubeclient.ErrNoConfig) && o.Kubeconfig+o.Context == "" {
 		kube, err = kubeclient.InPod()
 	}
 	if _, missing := exec.LookPath("kubectl"); missing == nil && errors.Is(err, kubeclient.ErrNoConfig) && o.Kubeconfig == "" {
-		return remote.Cluster{Namespace: agentNamespace, Kubectl: func(ctx context.Context, stdin string, args ...string) ([]byte, error) {
+		return kubeclient.Cluster{Namespace: agentNamespace, Kubectl: func(ctx context.Context, stdin string, args ...string) ([]byte, error) {
 			if o.Context != "" {
 				args = append([]string{"--context=" + o.Context}, args...)
 			}
-			return remote.Kubectl(ctx, stdin, args...)
+			return kubeclient.Kubectl(ctx, stdin, args...)
 		}}, nil
 	}
-	return remote.Cluster{Namespace: agentNamespace, API: kube}, err
+	return kubeclient.Cluster{Namespace: agentNamespace, API: kube}, err
 }
 
 func (a *app) checkConnectivity() *cobra.Command {
-	var cluster remote.Cluster
+	var cluster kubeclient.Cluster
 	var wait time.Duration
 	c := &cobra.Command{Use: "connectivity", Short: "try the network between the pods of all nodes", Args: exactArgs(0),
 		Long: "Starts two pods on each node with an agent, in a namespace that it deletes afterwards. They try TCP to the pods of up to 20\n" +
@@ -62,7 +60,7 @@ func (a *app) checkConnectivity() *cobra.Command {
 			"the agents' pods. It copies their pull secrets into that namespace. Exit code 1 if a result is wrong, or a node could not be tried.",
 		Example: "  weir check connectivity   # (needs a cluster)",
 		RunE: func(c *cobra.Command, _ []string) error {
-			cells, unfinished := connectivity.Check(c.Context(), cluster, wait)
+			cells, unfinished := checks.Connectivity(c.Context(), cluster, wait)
 			if len(cells) == 0 || c.Context().Err() != nil {
 				return cmp.Or(unfinished, errors.New("no connection could be tried; see whether the agents' nodes exist and start pods: weir status --live"))
 			}
@@ -93,7 +91,7 @@ func (a *app) checkConnectivity() *cobra.Command {
 }
 
 func (a *app) checkUnmanaged() *cobra.Command {
-	var cluster remote.Cluster
+	var cluster kubeclient.Cluster
 	var restart bool
 	var wait time.Duration
 	c := &cobra.Command{Use: "unmanaged", Short: "list or restart the pods that Weir did not connect", Args: exactArgs(0),
@@ -104,14 +102,14 @@ func (a *app) checkUnmanaged() *cobra.Command {
 			"pods on nodes without a ready agent. Exit code 1 if a pod is left.",
 		Example: "  weir check unmanaged             # (needs a cluster)\n  weir check unmanaged --restart   # evict them (needs a cluster)",
 		RunE: func(c *cobra.Command, _ []string) error {
-			pods, err := unmanaged.Find(c.Context(), cluster)
+			pods, err := checks.FindUnmanaged(c.Context(), cluster)
 			if err != nil {
 				return err
 			}
 			if restart {
-				unmanaged.Restart(c.Context(), cluster, pods, wait)
+				checks.RestartUnmanaged(c.Context(), cluster, pods, wait)
 			}
-			left := len(slices.DeleteFunc(slices.Clone(pods), func(p unmanaged.Pod) bool { return p.State == unmanaged.Evicted }))
+			left := len(slices.DeleteFunc(slices.Clone(pods), func(p checks.UnmanagedPod) bool { return p.State == checks.Evicted }))
 			err = a.show(pods, func() (err error) {
 				var lines [][]string
 				for _, p := range pods {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/cli/internal/kubeclient"
-	"github.com/weirnet/weir/internal/chained/survey"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/cli/checks"
+	"github.com/weirnet/weir/cli/kubeclient"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 func (a *app) checkBeforeInstall() *cobra.Command {
@@ -30,7 +30,7 @@ func (a *app) checkBeforeInstall() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			report, err := survey.Check(c.Context(), kube)
+			report, err := checks.Survey(c.Context(), kube)
 			if err != nil {
 				return err
 			}
@@ -40,9 +40,9 @@ func (a *app) checkBeforeInstall() *cobra.Command {
 			}
 
 			switch report.Verdict {
-			case survey.Blocked:
+			case checks.Blocked:
 				return errNo
-			case survey.Unknown:
+			case checks.Unknown:
 				return exitError(exitFailed)
 			}
 			return nil
@@ -51,7 +51,7 @@ func (a *app) checkBeforeInstall() *cobra.Command {
 }
 
 // printSurvey gives a terminal the verdict first. A pipe has it after the findings.
-func printSurvey(out stream, r survey.Report) error {
+func printSurvey(out stream, r checks.Report) error {
 	verdict := surveyVerdict(r)
 	facts := []string{
 		"Kubernetes:     " + r.Kubernetes,
@@ -79,7 +79,7 @@ func printSurvey(out stream, r survey.Report) error {
 		err = cmp.Or(err, out.print("not seen: "+what))
 	}
 
-	mayInstall := r.Verdict != survey.Blocked && r.Verdict != survey.Unknown
+	mayInstall := r.Verdict != checks.Blocked && r.Verdict != checks.Unknown
 	switch {
 	case err != nil:
 		return err
@@ -93,14 +93,14 @@ func printSurvey(out stream, r survey.Report) error {
 	return nil
 }
 
-func surveyVerdict(r survey.Report) string {
+func surveyVerdict(r checks.Report) string {
 	const fits = "Nothing that was seen prevents an audit."
 	switch {
-	case r.Verdict == survey.Blocked:
+	case r.Verdict == checks.Blocked:
 		return "Do not install now; the findings say why, and what to do."
-	case r.Verdict == survey.Unknown:
+	case r.Verdict == checks.Unknown:
 		return "No verdict, because not all could be read. https://weirnet.github.io/weir/kubectl/#rbac lists the rights that the check needs."
-	case slices.ContainsFunc(r.Findings, func(f survey.Finding) bool { return f.Code == survey.NoRoom }):
+	case slices.ContainsFunc(r.Findings, func(f checks.Finding) bool { return f.Code == checks.NoRoom }):
 		return "The install can evict pods from the nodes without room, so make room first. " + fits
 	}
 	return fits

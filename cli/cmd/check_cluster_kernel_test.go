@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/chained/survey"
+	"github.com/weirnet/weir/cli/checks"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
@@ -55,7 +55,7 @@ func TestCheckClusterOnlyReadsAndPrintsACommandThatInstalls(t *testing.T) {
 	require.Regexp(t, "not read: Nodes: .*forbidden", text)
 	require.NotContains(t, text, "helm install")
 
-	var report survey.Report
+	var report checks.Report
 	require.NoError(t, json.Unmarshal([]byte(run(checker, exitOK, weir, "check", "cluster", "-o", "json")), &report))
 	run(s.Admin, exitOK, "sh", "-c", report.Command)
 	_, settings := s.Do(http.MethodGet, "/api/v1/namespaces/kube-system/configmaps/weir", "")

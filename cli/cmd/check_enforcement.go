@@ -9,10 +9,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/cli/internal/recording"
-	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/internal/offline/staged"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/cli/recording"
+	"github.com/weirnet/weir/offline/staged"
+	"github.com/weirnet/weir/pkg/history"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 func (a *app) checkEnforcement() *cobra.Command {

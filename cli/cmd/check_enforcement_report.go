@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirnet/weir/cli/internal/recording"
-	"github.com/weirnet/weir/cli/internal/workspace"
-	"github.com/weirnet/weir/internal/offline/staged"
-	"github.com/weirnet/weir/internal/offline/warnings"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/cli/recording"
+	"github.com/weirnet/weir/offline/staged"
+	"github.com/weirnet/weir/offline/warnings"
+	"github.com/weirnet/weir/offline/workspace"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 const (

@@ -11,14 +11,14 @@ import (
 	"github.com/spf13/cobra"
 	"sigs.k8s.io/yaml"
 
-	"github.com/weirnet/weir/cli/internal/kubeclient"
-	"github.com/weirnet/weir/cli/internal/workspace"
-	"github.com/weirnet/weir/internal/diagnosis"
-	"github.com/weirnet/weir/internal/egress"
-	"github.com/weirnet/weir/internal/offline/migration"
-	"github.com/weirnet/weir/internal/offline/repo"
-	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/cli/kubeclient"
+	"github.com/weirnet/weir/offline/migration"
+	"github.com/weirnet/weir/offline/repo"
+	"github.com/weirnet/weir/offline/simulate"
+	"github.com/weirnet/weir/offline/workspace"
+	"github.com/weirnet/weir/pkg/egress"
 	"github.com/weirnet/weir/pkg/policy/api"
+	"github.com/weirnet/weir/pkg/util/diagnosis"
 )
 
 func (a *app) checkMigration() *cobra.Command {

@@ -13,12 +13,12 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/cli/internal/recording"
-	"github.com/weirnet/weir/cli/internal/workspace"
-	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/internal/offline/denials"
-	"github.com/weirnet/weir/internal/offline/inventory"
-	"github.com/weirnet/weir/internal/offline/staged"
+	"github.com/weirnet/weir/cli/recording"
+	"github.com/weirnet/weir/offline/denials"
+	"github.com/weirnet/weir/offline/inventory"
+	"github.com/weirnet/weir/offline/staged"
+	"github.com/weirnet/weir/offline/workspace"
+	"github.com/weirnet/weir/pkg/history"
 )
 
 // released returns a Deployment whose container has the port 8080 and further fields, with its Service.

@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/offline/inventory"
-	"github.com/weirnet/weir/internal/offline/staged"
+	"github.com/weirnet/weir/offline/inventory"
+	"github.com/weirnet/weir/offline/staged"
 )
 
 func TestOnlyTheWorkloadsThatLoseSomethingAreNoLongerAllowed(t *testing.T) {

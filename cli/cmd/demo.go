@@ -13,10 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/cli/internal/layout"
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/cli/probe"
-	"github.com/weirnet/weir/pkg/client"
+	"github.com/weirnet/weir/cli/layout"
+	"github.com/weirnet/weir/pkg/api/client"
 	"github.com/weirnet/weir/pkg/version"
 )
 
@@ -97,7 +96,7 @@ func (a *app) demoPage(ctx context.Context, o *labOptions, folder string) (err e
 		return err
 	}
 	defer func() { err = errors.Join(err, l.Down(context.WithoutCancel(ctx))) }()
-	if _, err := probe.Matrix(ctx, l, o.timeout); err != nil {
+	if _, err := lab.ProbeMatrix(ctx, l, o.timeout); err != nil {
 		return err
 	}
 	if _, err := a.demoRequests(ctx, l, folder); err != nil {
@@ -115,7 +114,7 @@ func (a *app) demoEnforced(ctx context.Context, o *labOptions, folder string, wa
 		return false, err
 	}
 	defer func() { err = errors.Join(err, l.Down(context.WithoutCancel(ctx))) }()
-	p, err := probe.Matrix(ctx, l, o.timeout)
+	p, err := lab.ProbeMatrix(ctx, l, o.timeout)
 	if err != nil {
 		return false, err
 	}
@@ -214,7 +213,7 @@ func (a *app) demoOpen(ctx context.Context, o *labOptions, folder string) (denie
 		return false, err
 	}
 	defer func() { err = errors.Join(err, l.Down(context.WithoutCancel(ctx))) }()
-	p, err := probe.Matrix(ctx, l, o.timeout)
+	p, err := lab.ProbeMatrix(ctx, l, o.timeout)
 	if err != nil {
 		return false, err
 	}

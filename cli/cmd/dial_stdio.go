@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/cli/internal/kubeclient"
-	"github.com/weirnet/weir/pkg/client"
+	"github.com/weirnet/weir/cli/kubeclient"
+	"github.com/weirnet/weir/pkg/api/client"
 )
 
 // dialStdio runs in an agent's pod, for a weir on another machine.

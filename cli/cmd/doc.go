@@ -2,7 +2,7 @@
 //
 // # What
 //
-// Each command asks the agent (pkg/client), reads a pinned map ("weir bpf") or
+// Each command asks the agent (pkg/api/client), reads a pinned map ("weir bpf") or
 // drives a lab (cli/lab), and prints a table for people or JSON for programs.
 //
 // If the standard error is a terminal, the commands of "weir policy" show a progress line there after two seconds.
@@ -17,7 +17,7 @@
 // codes: 0 success, 1 the answer is "no", 2 no answer: wrong usage, no agent, or
 // another failure.
 //
-// A terminal gets the result first, and lines that fit its width (cli/internal/layout). A pipe gets whole lines, and keeps
+// A terminal gets the result first, and lines that fit its width (cli/layout). A pipe gets whole lines, and keeps
 // the first and last lines that scripts read. Only the cells of a truth table have colours, and only on a terminal without
 // NO_COLOR or TERM=dumb. testdata/answers records both forms.
 //

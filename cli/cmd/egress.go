@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 func (a *app) egress() *cobra.Command {

@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/pathstate"
-	"github.com/weirnet/weir/pkg/spell"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/pkg/util/spell"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 const encryptionPoll = 250 * time.Millisecond
@@ -36,7 +36,7 @@ func (r encryptionReport) encrypted() bool { return !slices.ContainsFunc(r.nodes
 
 func notEncrypted(e gen.Encryption) bool {
 	return e.Generation == 0 || len(e.Problems) > 0 ||
-		slices.ContainsFunc(e.Peers, func(p gen.EncryptionPeer) bool { return p.State != pathstate.Encrypted.String() })
+		slices.ContainsFunc(e.Peers, func(p gen.EncryptionPeer) bool { return p.State != types.PathEncrypted.String() })
 }
 
 // rotated reports whether all agents have only a key of at least this generation.

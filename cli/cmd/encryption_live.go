@@ -11,11 +11,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/cli/internal/kubeclient"
-	"github.com/weirnet/weir/cli/internal/livecluster"
-	"github.com/weirnet/weir/internal/pathstate"
+	"github.com/weirnet/weir/cli/kubeclient"
+	"github.com/weirnet/weir/cli/livecluster"
+	"github.com/weirnet/weir/pkg/types"
 )
 
 // clusterEncryption asks all agents through the API server.
@@ -79,7 +79,7 @@ func (c clusterEncryption) printAgents(answers []nodeEncryption) error {
 		encrypted := 0
 		problems := append([]string{answer.Problem}, e.Problems...)
 		for _, p := range e.Peers {
-			if p.State == pathstate.Encrypted.String() {
+			if p.State == types.PathEncrypted.String() {
 				encrypted++
 			} else {
 				problems = append(problems, fmt.Sprintf("the path to %s is %s: %s", p.Node, p.State, p.Problem))

@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/cli/internal/bothends"
-	"github.com/weirnet/weir/pkg/client"
+	"github.com/weirnet/weir/cli/bothends"
+	"github.com/weirnet/weir/pkg/api/client"
 )
 
 // explanationHelp describes the output of "weir policy explain".

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/pkg/history"
 )
 
 func TestShortGapsShareOneClause(t *testing.T) {

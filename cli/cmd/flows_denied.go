@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/cli/internal/recording"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/cli/recording"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // denialsPerClient keeps a scan from pushing the other clients off the screen.

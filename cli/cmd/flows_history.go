@@ -9,10 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/cli/internal/recording"
-	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/internal/offline/traffic"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/cli/recording"
+	"github.com/weirnet/weir/offline/traffic"
+	"github.com/weirnet/weir/pkg/history"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // coverageFlag is --require-coverage.

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/weirnet/weir/cli/internal/layout"
+	"github.com/weirnet/weir/cli/layout"
 )
 
 // helpWidth is the most columns that a help takes, also in a pipe.

@@ -15,11 +15,11 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/cli/internal/recording"
-	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/internal/offline/inventory"
-	"github.com/weirnet/weir/pkg/offline/replay"
-	"github.com/weirnet/weir/pkg/offline/suggest"
+	"github.com/weirnet/weir/cli/recording"
+	"github.com/weirnet/weir/offline/inventory"
+	"github.com/weirnet/weir/offline/replay"
+	"github.com/weirnet/weir/offline/suggest"
+	"github.com/weirnet/weir/pkg/history"
 )
 
 var recordedAt = time.Date(2026, 3, 30, 2, 0, 0, 0, time.UTC)

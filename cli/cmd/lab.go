@@ -19,13 +19,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/cli/folder"
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/cli/probe"
-	"github.com/weirnet/weir/internal/encryption"
-	"github.com/weirnet/weir/pkg/client"
-	"github.com/weirnet/weir/pkg/filesource"
+	"github.com/weirnet/weir/offline/folder"
+	"github.com/weirnet/weir/pkg/api/client"
+	"github.com/weirnet/weir/pkg/encryption"
 	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/source/filesource"
 	"github.com/weirnet/weir/pkg/version"
 )
 
@@ -368,7 +367,7 @@ func (a *app) labProbe(ctx context.Context, o *labOptions) error {
 	if err != nil {
 		return err
 	}
-	p, err := probe.Matrix(ctx, l, o.timeout)
+	p, err := lab.ProbeMatrix(ctx, l, o.timeout)
 	if err != nil {
 		return err
 	}

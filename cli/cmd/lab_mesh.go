@@ -16,10 +16,10 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/weirnet/weir/cli/internal/kubeclient"
-	"github.com/weirnet/weir/cli/internal/mesh"
+	"github.com/weirnet/weir/cli/kubeclient"
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/cli/mesh"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 // labCluster is one of the two clusters of a lab.

@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/internal/encryption"
-	"github.com/weirnet/weir/pkg/client"
+	"github.com/weirnet/weir/pkg/api/client"
+	"github.com/weirnet/weir/pkg/encryption"
 	"github.com/weirnet/weir/pkg/version"
 )
 

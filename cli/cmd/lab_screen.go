@@ -7,9 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/weirnet/weir/cli/internal/layout"
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/cli/probe"
+	"github.com/weirnet/weir/cli/layout"
 )
 
 // briefWidth is the number of columns of "lab demo --brief" in a pipe, and the most on a terminal.
@@ -56,7 +55,7 @@ func (a *app) labGrid(t lab.Table, width int) string {
 }
 
 // printProbed prints the answer of "weir lab probe" on a terminal. It leaves out the rules of the denied cells, which fill several screens.
-func (a *app) printProbed(p probe.Outcome, hostPods []string) error {
+func (a *app) printProbed(p lab.Outcome, hostPods []string) error {
 	for _, t := range p.Tables {
 		if _, err := fmt.Fprintln(a.out, a.labGrid(t, a.width)); err != nil {
 			return err

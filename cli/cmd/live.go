@@ -13,10 +13,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	v1 "github.com/weirnet/weir/api/v1"
-	"github.com/weirnet/weir/cli/internal/kubeclient"
-	"github.com/weirnet/weir/cli/internal/livecluster"
-	"github.com/weirnet/weir/pkg/hubble/transport"
+	"github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/cli/kubeclient"
+	"github.com/weirnet/weir/cli/livecluster"
+	"github.com/weirnet/weir/pkg/flow/transport"
 )
 
 // liveHelp ends the help of the commands that can ask the agents of a cluster.

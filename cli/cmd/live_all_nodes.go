@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
-	v1 "github.com/weirnet/weir/api/v1"
-	"github.com/weirnet/weir/cli/internal/kubeclient"
-	"github.com/weirnet/weir/cli/internal/livecluster"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/cli/kubeclient"
+	"github.com/weirnet/weir/cli/livecluster"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // nodeAnswer is what a command has printed for one node. Its JSON has one of result, notFound and problem.

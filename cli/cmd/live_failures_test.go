@@ -19,7 +19,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/testmode"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 )
 
 // liveArguments complete the commands that need more than --live. DIR has the cluster's policies, and FILE a history.

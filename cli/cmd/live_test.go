@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/cli/internal/livecluster"
+	"github.com/weirnet/weir/cli/livecluster"
 )
 
 // kubeconfigOf writes a kubeconfig with the context "test" for a server of the test.

@@ -11,9 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/cli/internal/joindiff"
-	"github.com/weirnet/weir/cli/internal/kubeclient"
-	"github.com/weirnet/weir/cli/internal/mesh"
+	"github.com/weirnet/weir/cli/kubeclient"
+	"github.com/weirnet/weir/cli/mesh"
 )
 
 func (a *app) mesh() *cobra.Command {
@@ -104,7 +103,7 @@ func brokenServices(ctx context.Context, names [2]string, surveys [2]mesh.Survey
 		return nil, errors.New("that needs an agent of each cluster")
 	}
 
-	var both [2]joindiff.Cluster
+	var both [2]mesh.JoinSide
 	for i, s := range surveys {
 		cluster, gaps, err := readMeshCluster(ctx, s.API, names[i], s.Settings)
 		if err != nil {
@@ -115,7 +114,7 @@ func brokenServices(ctx context.Context, names [2]string, surveys [2]mesh.Survey
 		}
 		both[i] = cluster
 	}
-	return joindiff.BrokenServices(both[0], both[1])
+	return mesh.BrokenServices(both[0], both[1])
 }
 
 func (a *app) printPeers(peers []mesh.Peer) error {

@@ -17,8 +17,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/weirnet/weir/cli/internal/kubeclient"
-	"github.com/weirnet/weir/cli/internal/mesh"
+	"github.com/weirnet/weir/cli/kubeclient"
+	"github.com/weirnet/weir/cli/mesh"
 )
 
 const meshStepTimeout = time.Minute

@@ -5,17 +5,16 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/weirnet/weir/cli/internal/joindiff"
-	"github.com/weirnet/weir/cli/internal/kubeclient"
-	"github.com/weirnet/weir/cli/internal/mesh"
+	"github.com/weirnet/weir/cli/kubeclient"
+	"github.com/weirnet/weir/cli/mesh"
 	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // joinReport is the result of a join.
 type joinReport struct {
 	*mesh.Plan
-	Changes []joindiff.Change `json:"changes"`
+	Changes []mesh.JoinChange `json:"changes"`
 	// NotCompared says why Changes may be incomplete.
 	NotCompared string   `json:"notCompared,omitempty"`
 	Joined      bool     `json:"joined"`
@@ -30,7 +29,7 @@ func (a *app) previewJoin(ctx context.Context, first, second mesh.Cluster) (join
 		return joinReport{}, err
 	}
 
-	report := joinReport{Plan: plan, Changes: []joindiff.Change{}}
+	report := joinReport{Plan: plan, Changes: []mesh.JoinChange{}}
 	if plan.AddsPods() || plan.AddsNames() {
 		report.compare(ctx, [2]mesh.Cluster{first, second})
 	}
@@ -42,7 +41,7 @@ func (a *app) previewJoin(ctx context.Context, first, second mesh.Cluster) (join
 
 // compare finds the verdicts that the join changes.
 func (r *joinReport) compare(ctx context.Context, clusters [2]mesh.Cluster) {
-	var both [2]joindiff.Cluster
+	var both [2]mesh.JoinSide
 	var gaps []string
 	for i, m := range r.Members {
 		cluster, unread, err := readMeshCluster(ctx, clusters[i].API, m.Name, r.Settings(i))
@@ -57,7 +56,7 @@ func (r *joinReport) compare(ctx context.Context, clusters [2]mesh.Cluster) {
 		both[i] = cluster
 	}
 
-	preview, err := joindiff.Compare(both[0], both[1])
+	preview, err := mesh.PreviewJoin(both[0], both[1])
 	if err != nil {
 		gaps = append(gaps, err.Error())
 	}
@@ -67,10 +66,10 @@ func (r *joinReport) compare(ctx context.Context, clusters [2]mesh.Cluster) {
 }
 
 // readMeshCluster returns what decides the verdicts of a cluster. gaps names the parts that cannot be read.
-func readMeshCluster(ctx context.Context, api *kubeclient.Client, name string, settings map[string]string) (_ joindiff.Cluster, gaps []string, _ error) {
+func readMeshCluster(ctx context.Context, api *kubeclient.Client, name string, settings map[string]string) (_ mesh.JoinSide, gaps []string, _ error) {
 	objects, unread, err := api.Objects(ctx)
 	if err != nil {
-		return joindiff.Cluster{}, nil, fmt.Errorf("read %s: %w", name, err)
+		return mesh.JoinSide{}, nil, fmt.Errorf("read %s: %w", name, err)
 	}
 	for _, u := range unread {
 		gaps = append(gaps, name+": "+u.String())
@@ -85,7 +84,7 @@ func readMeshCluster(ctx context.Context, api *kubeclient.Client, name string, s
 		gaps = append(gaps, name+": "+err.Error())
 	}
 
-	return joindiff.Cluster{
+	return mesh.JoinSide{
 		Name:            name,
 		OwnName:         settings["cluster-name"],
 		IngressPods:     settings["ingress-pods"],

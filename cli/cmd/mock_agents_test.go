@@ -20,11 +20,11 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/streaming/pkg/httpstream/wsstream"
 
-	flowv1 "github.com/weirnet/weir/api/flow/v1"
-	observerpb "github.com/weirnet/weir/api/hubble/observer"
-	v1 "github.com/weirnet/weir/api/v1"
-	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/pkg/hubble/transport"
+	"github.com/weirnet/weir/api/flow/v1"
+	"github.com/weirnet/weir/api/hubble/observer"
+	"github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/pkg/flow/transport"
+	"github.com/weirnet/weir/pkg/history"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/types"
 )

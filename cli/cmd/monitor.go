@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 func (a *app) monitor() *cobra.Command {

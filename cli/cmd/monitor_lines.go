@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/flow/drop"
 	"github.com/weirnet/weir/pkg/identity"
 )
 

@@ -15,9 +15,9 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/pkg/api"
-	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/endpoint/id"
 	"github.com/weirnet/weir/pkg/flow"
+	"github.com/weirnet/weir/pkg/flow/drop"
 )
 
 func packetEvent(typ gen.EventType, verdict gen.Verdict, dir gen.Direction, reason, rule string) gen.Event {

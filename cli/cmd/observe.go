@@ -11,12 +11,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/stream/batch"
-	"github.com/weirnet/weir/pkg/flow/filter"
-	"github.com/weirnet/weir/pkg/hubble/transport"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/flow"
+	"github.com/weirnet/weir/pkg/flow/transport"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 // defaultLast is the number of flows that observe prints if nothing else is asked.
@@ -25,7 +24,7 @@ const defaultLast = 20
 // flowQuery selects flows of an agent. Without last, first and since it selects the whole
 // buffer, or with follow only new flows.
 type flowQuery struct {
-	allow, deny  []filter.Filter
+	allow, deny  []flow.Filter
 	last, first  int
 	since, until time.Time
 	follow       bool
@@ -83,7 +82,7 @@ func (a *app) observe() *cobra.Command {
 		if !fl.Changed("output") {
 			a.format = "compact"
 		}
-		unbatched, out := a.out, batch.NewWriter(a.out)
+		unbatched, out := a.out, transport.NewBatchWriter(a.out)
 		a.out = out
 		defer func() { a.out, err = unbatched, cmp.Or(err, out.Flush()) }()
 		var source *transport.Client

@@ -9,24 +9,24 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/weirnet/weir/pkg/flow/filter"
+	"github.com/weirnet/weir/pkg/flow"
 )
 
 // flowConditions collects the conditions of a command line in their order.
 type flowConditions struct {
-	negate bool                     // --not came last
-	wanted map[string]filter.Filter // by flag; here the fields of a filter are alternatives
-	deny   []filter.Filter
+	negate bool                   // --not came last
+	wanted map[string]flow.Filter // by flag; here the fields of a filter are alternatives
+	deny   []flow.Filter
 
-	hubblePods []filter.Filter // those of wanted and deny that --from-pod and --to-pod have made
+	hubblePods []flow.Filter // those of wanted and deny that --from-pod and --to-pod have made
 }
 
 func (c *flowConditions) addFlags(fl *pflag.FlagSet) {
 	defer groupFlags(fl, filterFlagGroup)()
 	c.addHubbleFlags(fl)
-	c.wanted, c.deny = map[string]filter.Filter{}, []filter.Filter{}
+	c.wanted, c.deny = map[string]flow.Filter{}, []flow.Filter{}
 	fl.BoolFunc("not", "exclude the flows that match the next flag", func(string) error { c.negate = true; return nil })
-	fl.FuncP("namespace", "n", "either end is in this `NAMESPACE`", func(v string) error { return c.add("namespace", filter.Filter{"namespace": {v}}) })
+	fl.FuncP("namespace", "n", "either end is in this `NAMESPACE`", func(v string) error { return c.add("namespace", flow.Filter{"namespace": {v}}) })
 	for _, f := range [][3]string{
 		{"label", "label", "either end matches this label `SELECTOR`"},
 		{"ip", "ip", "either end has this `ADDRESS`, or is in this CIDR"},
@@ -36,10 +36,10 @@ func (c *flowConditions) addFlags(fl *pflag.FlagSet) {
 		{"policy", "policy", "the policy `[KIND/][NAMESPACE/]NAME` decided, by a rule or by default deny"},
 		{"rule", "rule", "the rule with this `NUMBER` decided"},
 	} {
-		fl.Func(f[0], f[2], func(v string) error { return c.add(f[0], filter.Filter{f[1]: {v}}) })
+		fl.Func(f[0], f[2], func(v string) error { return c.add(f[0], flow.Filter{f[1]: {v}}) })
 	}
 	fl.Func("pod", "either end is a pod whose name begins with `[NAMESPACE/]NAME`; add @CLUSTER for a pod of a peer cluster", func(v string) error {
-		return c.add("pod", filter.Filter{"pod": {inAnyNamespace(v)}})
+		return c.add("pod", flow.Filter{"pod": {inAnyNamespace(v)}})
 	})
 	fl.Func("from", "the source is this `END`: [NAMESPACE/]POD (or the start of its name), an address, a CIDR or world", func(v string) error {
 		return c.add("from", endCondition("source_", v))
@@ -48,35 +48,35 @@ func (c *flowConditions) addFlags(fl *pflag.FlagSet) {
 		return c.add("to", endCondition("destination_", v))
 	})
 	fl.Func("http-path", "the path of an HTTP request matches this `PATTERN`, in which * is any text", func(v string) error {
-		return c.add("http-path", filter.Filter{"http_path": {filter.Glob(v)}})
+		return c.add("http-path", flow.Filter{"http_path": {flow.Glob(v)}})
 	})
 	fl.Func("server-name", "the server name of a TLS connection matches this `PATTERN`, in which * is any text", func(v string) error {
-		return c.add("server-name", filter.Filter{"server_name": {"(?i)" + filter.Glob(v)}})
+		return c.add("server-name", flow.Filter{"server_name": {"(?i)" + flow.Glob(v)}})
 	})
 	fl.Func("dns", "the name in a DNS query, or the DNS name of either end, matches this `PATTERN`", func(v string) error {
-		return c.add("dns", filter.Filter{"fqdn": {v}, "dns_query": {"(?i)" + filter.Glob(strings.TrimSuffix(v, ".")+".")}})
+		return c.add("dns", flow.Filter{"fqdn": {v}, "dns_query": {"(?i)" + flow.Glob(strings.TrimSuffix(v, ".")+".")}})
 	})
 	fl.Func("filter", "any condition as `FIELD=VALUE`; see https://weirnet.github.io/weir/flows/#filters", func(v string) error {
 		field, value, _ := strings.Cut(v, "=")
-		return c.add(field, filter.Filter{field: {value}})
+		return c.add(field, flow.Filter{field: {value}})
 	})
 }
 
 // endCondition tells the kind of an end by its form.
-func endCondition(side, end string) filter.Filter {
+func endCondition(side, end string) flow.Filter {
 	first, _, slash := strings.Cut(end, "/")
 	_, notAddress := netip.ParseAddr(first)
 	switch service, isService := strings.CutPrefix(end, "svc:"); {
 	case notAddress == nil:
-		return filter.Filter{side + "ip": {end}}
+		return flow.Filter{side + "ip": {end}}
 	case isService:
-		return filter.Filter{side + "service": {inAnyNamespace(service)}}
+		return flow.Filter{side + "service": {inAnyNamespace(service)}}
 	case end == "world":
-		return filter.Filter{side + "label": {"reserved:world", "reserved:world-ipv4", "reserved:world-ipv6"}}
+		return flow.Filter{side + "label": {"reserved:world", "reserved:world-ipv4", "reserved:world-ipv6"}}
 	case !slash && strings.Contains(end, "."):
-		return filter.Filter{side + "fqdn": {end}}
+		return flow.Filter{side + "fqdn": {end}}
 	}
-	return filter.Filter{side + "pod": {inAnyNamespace(end)}}
+	return flow.Filter{side + "pod": {inAnyNamespace(end)}}
 }
 
 // inAnyNamespace widens a name without a namespace, which a filter would look for only in "default".
@@ -91,28 +91,28 @@ func inAnyNamespace(name string) string {
 var shownVerdicts = map[string]string{"allowed": "allow", "denied": "dropped", "audited": "audit"}
 
 // add takes one flag, which matches if any of the fields does.
-func (c *flowConditions) add(flag string, alternatives filter.Filter) error {
+func (c *flowConditions) add(flag string, alternatives flow.Filter) error {
 	for i, word := range alternatives["verdict"] {
 		alternatives["verdict"][i] = cmp.Or(shownVerdicts[word], word)
 	}
 	for _, field := range slices.Sorted(maps.Keys(alternatives)) {
 		if c.negate {
-			c.deny = append(c.deny, filter.Filter{field: alternatives[field]})
+			c.deny = append(c.deny, flow.Filter{field: alternatives[field]})
 			continue
 		}
 		if c.wanted[flag] == nil {
-			c.wanted[flag] = filter.Filter{}
+			c.wanted[flag] = flow.Filter{}
 		}
 		c.wanted[flag][field] = append(c.wanted[flag][field], alternatives[field]...)
 	}
 	c.negate = false
-	_, err := filter.Compile([]filter.Filter{alternatives}, nil)
+	_, err := flow.CompileFilters([]flow.Filter{alternatives}, nil)
 	return err
 }
 
 // filters returns one filter for each combination of the flags' alternatives, and the
 // exclusions.
-func (c *flowConditions) filters() (allow, deny []filter.Filter, err error) {
+func (c *flowConditions) filters() (allow, deny []flow.Filter, err error) {
 	if c.negate {
 		return nil, nil, usageError{"--not needs a condition after it, as in --not --port 53"}
 	}
@@ -120,11 +120,11 @@ func (c *flowConditions) filters() (allow, deny []filter.Filter, err error) {
 	if types := c.wanted["type"]; types != nil {
 		types["type"] = append(types["type"], "lost")
 	} else {
-		c.deny = append(c.deny, filter.Filter{"type": {"agent"}})
+		c.deny = append(c.deny, flow.Filter{"type": {"agent"}})
 	}
-	allow = []filter.Filter{{}}
+	allow = []flow.Filter{{}}
 	for _, flag := range slices.Sorted(maps.Keys(c.wanted)) {
-		var next []filter.Filter
+		var next []flow.Filter
 		for _, field := range slices.Sorted(maps.Keys(c.wanted[flag])) {
 			for _, f := range allow {
 				if f[field] != nil {

@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/weirnet/weir/pkg/drop"
-	"github.com/weirnet/weir/pkg/flow/filter"
+	"github.com/weirnet/weir/pkg/flow"
+	"github.com/weirnet/weir/pkg/flow/drop"
 )
 
 // hubbleEventTypes are the numbers of the observer API, by the names that hubble's --type takes.
@@ -17,41 +17,41 @@ var hubbleEventTypes = map[string]string{"drop": "1", "trace": "4", "policy-verd
 func (c *flowConditions) addHubbleFlags(fl *pflag.FlagSet) {
 	const namespaceHelp = "; the namespace defaults to that of -n, or else to default"
 	fl.Func("from-pod", "the name of the source pod begins with `[NAMESPACE/]NAME`"+namespaceHelp, func(v string) error {
-		return c.addHubblePod("from-pod", filter.Filter{"source_pod": {v}})
+		return c.addHubblePod("from-pod", flow.Filter{"source_pod": {v}})
 	})
 	fl.Func("to-pod", "the name of the destination pod begins with `[NAMESPACE/]NAME`"+namespaceHelp, func(v string) error {
-		return c.addHubblePod("to-pod", filter.Filter{"destination_pod": {v}})
+		return c.addHubblePod("to-pod", flow.Filter{"destination_pod": {v}})
 	})
 
 	fl.Func("to-port", "the destination has this `PORT`", func(v string) error {
-		return c.add("to-port", filter.Filter{"destination_port": {v}})
+		return c.add("to-port", flow.Filter{"destination_port": {v}})
 	})
 	fl.Func("protocol", "the same as --proto `PROTOCOL`", func(v string) error {
-		return c.add("proto", filter.Filter{"protocol": {v}})
+		return c.add("proto", flow.Filter{"protocol": {v}})
 	})
 	fl.FuncP("type", "t", "the flow has this `TYPE`: verdict, drop, audit, end, l7, agent or lost; or Hubble's policy-verdict, trace or drop:NUMBER",
 		func(v string) error { return c.add("type", typeCondition(v)) })
 }
 
 // typeCondition takes a type of Weir, or Hubble's TYPE[:SUBTYPE].
-func typeCondition(text string) filter.Filter {
+func typeCondition(text string) flow.Filter {
 	name, subtype, hasSubtype := strings.Cut(text, ":")
 	number, known := hubbleEventTypes[name]
 	switch {
 	case known && hasSubtype:
-		return filter.Filter{"event_type": {number + ":" + subtype}}
+		return flow.Filter{"event_type": {number + ":" + subtype}}
 	case name == "trace":
-		return filter.Filter{"type": {"end"}}
+		return flow.Filter{"type": {"end"}}
 	case name == "policy-verdict":
 		// Hubble reports a denial as a verdict and a drop, Weir only as a drop.
 		dropFor := func(r drop.Reason) string { return fmt.Sprintf("%s:%d", hubbleEventTypes["drop"], r) }
-		return filter.Filter{"event_type": {number, dropFor(drop.Policy), dropFor(drop.PolicyDeny)}}
+		return flow.Filter{"event_type": {number, dropFor(drop.Policy), dropFor(drop.PolicyDeny)}}
 	}
-	return filter.Filter{"type": {text}}
+	return flow.Filter{"type": {text}}
 }
 
 // addHubblePod is add for a pod whose namespace a later -n may give.
-func (c *flowConditions) addHubblePod(flag string, pod filter.Filter) error {
+func (c *flowConditions) addHubblePod(flag string, pod flow.Filter) error {
 	negated := c.negate
 	if err := c.add(flag, pod); err != nil {
 		return err

@@ -12,9 +12,9 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/pathstate"
 	"github.com/weirnet/weir/pkg/flow"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // flowColumns have fixed widths, because the rows of a stream are printed one by one.
@@ -189,9 +189,9 @@ func changeDetails(c gen.AgentChange) string {
 // pathDetails is silent about plaintext with other ends than pods, which is the rule.
 func pathDetails(e gen.Event) string {
 	switch {
-	case e.Encryption == "", e.Encryption == pathstate.Plain.String() && (e.Source.Pod == "" || e.Destination.Pod == ""):
+	case e.Encryption == "", e.Encryption == types.PathPlain.String() && (e.Source.Pod == "" || e.Destination.Pod == ""):
 		return ""
-	case e.Encryption == pathstate.Encrypted.String():
+	case e.Encryption == types.PathEncrypted.String():
 		return " (encrypted)"
 	}
 	return " (path " + e.Encryption + ")"

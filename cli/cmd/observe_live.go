@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"fmt"
 
-	observerpb "github.com/weirnet/weir/api/hubble/observer"
+	"github.com/weirnet/weir/api/hubble/observer"
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/cli/internal/clusterflows"
-	"github.com/weirnet/weir/pkg/hubble/wire"
+	"github.com/weirnet/weir/cli/livecluster"
+	"github.com/weirnet/weir/pkg/flow/wire"
 )
 
 // bufferedFlows returns the flows of a query that does not follow: those of the cluster if the command wants it, and else those
@@ -41,7 +41,7 @@ func (a *app) bufferedFlows(ctx context.Context, live *liveCluster, q flowQuery)
 		return json.Unmarshal([]byte(m.GetEvent()), &events[len(events)-1])
 	})
 	if err != nil {
-		return nil, false, clusterflows.WithAdvice(source, err)
+		return nil, false, livecluster.WithFlowsAdvice(source, err)
 	}
 	return events, complete, nil
 }

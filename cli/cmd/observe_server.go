@@ -11,11 +11,11 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	flowv1 "github.com/weirnet/weir/api/flow/v1"
-	observerpb "github.com/weirnet/weir/api/hubble/observer"
-	"github.com/weirnet/weir/cli/internal/clusterflows"
-	"github.com/weirnet/weir/pkg/hubble/transport"
-	"github.com/weirnet/weir/pkg/hubble/wire"
+	"github.com/weirnet/weir/api/flow/v1"
+	"github.com/weirnet/weir/api/hubble/observer"
+	"github.com/weirnet/weir/cli/livecluster"
+	"github.com/weirnet/weir/pkg/flow/transport"
+	"github.com/weirnet/weir/pkg/flow/wire"
 )
 
 // flowServer is the agent or relay that a command asks by gRPC.
@@ -73,7 +73,7 @@ func (a *app) observeServer(ctx context.Context, c *transport.Client, q flowQuer
 	if err == nil || unprinted != nil || q.follow && ctx.Err() != nil {
 		return unprinted
 	}
-	return clusterflows.WithAdvice(c, err)
+	return livecluster.WithFlowsAdvice(c, err)
 }
 
 func (a *app) printResponse(m *observerpb.GetFlowsResponse, emit func([]byte) error) error {

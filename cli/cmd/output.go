@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/cli/internal/layout"
+	"github.com/weirnet/weir/cli/layout"
 )
 
 // moreFormats is the annotation in which a command lists further values of --output,

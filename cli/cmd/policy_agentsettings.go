@@ -8,9 +8,9 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"github.com/weirnet/weir/cli/internal/kubeclient"
-	"github.com/weirnet/weir/cli/internal/livecluster"
-	"github.com/weirnet/weir/internal/egress"
+	"github.com/weirnet/weir/cli/kubeclient"
+	"github.com/weirnet/weir/cli/livecluster"
+	"github.com/weirnet/weir/pkg/egress"
 )
 
 // agentSettings are those that say how the objects of a cluster count.

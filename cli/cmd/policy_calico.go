@@ -3,9 +3,9 @@ package cmd
 import (
 	"slices"
 
-	"github.com/weirnet/weir/internal/calico"
-	"github.com/weirnet/weir/pkg/filesource"
+	"github.com/weirnet/weir/pkg/policy/calico"
 	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 // calicoWarning says that no agent takes the objects of Calico in a snapshot, if there are any. It names the first

@@ -5,13 +5,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirnet/weir/cli/internal/ci"
-	"github.com/weirnet/weir/cli/internal/layout"
-	"github.com/weirnet/weir/internal/why/whytext"
-	"github.com/weirnet/weir/pkg/offline/render"
-	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/cli/layout"
+	"github.com/weirnet/weir/offline/ci"
+	"github.com/weirnet/weir/offline/render"
+	"github.com/weirnet/weir/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/pkg/policy/whytext"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // listing returns the words for the text of "weir policy diff" and "weir policy ci".

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/cli/internal/ci"
-	"github.com/weirnet/weir/cli/internal/workspace"
-	"github.com/weirnet/weir/internal/offline/gate"
+	"github.com/weirnet/weir/offline/ci"
+	"github.com/weirnet/weir/offline/gate"
+	"github.com/weirnet/weir/offline/workspace"
 )
 
 // ciFlags are the flags of "weir policy ci".

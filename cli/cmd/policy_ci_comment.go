@@ -6,12 +6,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirnet/weir/cli/internal/ci"
-	"github.com/weirnet/weir/internal/offline/rulediff"
-	"github.com/weirnet/weir/pkg/offline/lint"
-	"github.com/weirnet/weir/pkg/offline/render"
-	"github.com/weirnet/weir/pkg/offline/simulate"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/offline/ci"
+	"github.com/weirnet/weir/offline/lint"
+	"github.com/weirnet/weir/offline/render"
+	"github.com/weirnet/weir/offline/rulediff"
+	"github.com/weirnet/weir/offline/simulate"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // Limits of a comment. With them it fits on GitHub, which takes 65,536 characters.

@@ -1,6 +1,6 @@
 package cmd
 
-import "github.com/weirnet/weir/cli/internal/ci"
+import "github.com/weirnet/weir/offline/ci"
 
 // Short names for the tables of the gate's tests.
 const (

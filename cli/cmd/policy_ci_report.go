@@ -10,14 +10,14 @@ import (
 
 	"github.com/owenrumney/go-sarif/v3/pkg/report/v210/sarif"
 
-	"github.com/weirnet/weir/cli/internal/ci"
-	"github.com/weirnet/weir/cli/internal/layout"
-	"github.com/weirnet/weir/internal/offline/rulediff"
-	"github.com/weirnet/weir/pkg/offline/lint"
-	"github.com/weirnet/weir/pkg/offline/render"
-	"github.com/weirnet/weir/pkg/offline/simulate"
-	"github.com/weirnet/weir/pkg/offline/testfile"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/cli/layout"
+	"github.com/weirnet/weir/offline/ci"
+	"github.com/weirnet/weir/offline/lint"
+	"github.com/weirnet/weir/offline/render"
+	"github.com/weirnet/weir/offline/rulediff"
+	"github.com/weirnet/weir/offline/simulate"
+	"github.com/weirnet/weir/offline/testfile"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // ciReport writes the answer of "weir policy ci" in its several forms.

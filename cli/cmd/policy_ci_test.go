@@ -36,7 +36,7 @@ func validReports(t *testing.T, dir string) ciReports {
 		require.NoError(t, err)
 		return text
 	}
-	out, err := exec.Command("xmllint", "--noout", "--nonet", "--schema", "../../pkg/offline/testfile/testdata/junit.xsd", filepath.Join(dir, "weir.xml")).CombinedOutput()
+	out, err := exec.Command("xmllint", "--noout", "--nonet", "--schema", "../../offline/testfile/testdata/junit.xsd", filepath.Join(dir, "weir.xml")).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 
 	report, err := sarif.FromBytes(read("weir.sarif"))

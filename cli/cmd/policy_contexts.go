@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/pkg/filesource"
+	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 // contexts is the value of --context: clusters in which the same policies are judged.

@@ -11,12 +11,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/cli/internal/recording"
-	"github.com/weirnet/weir/internal/offline/amend"
-	"github.com/weirnet/weir/internal/offline/denials"
-	"github.com/weirnet/weir/internal/offline/traffic"
-	"github.com/weirnet/weir/pkg/offline/suggest"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/cli/recording"
+	"github.com/weirnet/weir/offline/amend"
+	"github.com/weirnet/weir/offline/denials"
+	"github.com/weirnet/weir/offline/suggest"
+	"github.com/weirnet/weir/offline/traffic"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // deniedFlags are the flags of weir policy suggest --denied and --configured.

@@ -10,12 +10,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/internal/offline/denials"
+	"github.com/weirnet/weir/offline/denials"
+	"github.com/weirnet/weir/pkg/history"
 )
 
 const (
-	newApplication = "../../internal/offline/denials/testdata/new-application.jsonl"
+	newApplication = "../../offline/denials/testdata/new-application.jsonl"
 	closedDatabase = `apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {name: pg, namespace: data}

@@ -7,19 +7,18 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/cli/folder"
-	"github.com/weirnet/weir/cli/internal/ci"
-	"github.com/weirnet/weir/cli/internal/layout"
-	"github.com/weirnet/weir/cli/internal/peering"
-	"github.com/weirnet/weir/cli/internal/workspace"
-	"github.com/weirnet/weir/internal/offline/gate"
-	"github.com/weirnet/weir/internal/offline/rulediff"
-	"github.com/weirnet/weir/pkg/filesource"
-	"github.com/weirnet/weir/pkg/offline/lint"
-	"github.com/weirnet/weir/pkg/offline/render"
-	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/cli/layout"
+	"github.com/weirnet/weir/offline/ci"
+	"github.com/weirnet/weir/offline/folder"
+	"github.com/weirnet/weir/offline/gate"
+	"github.com/weirnet/weir/offline/lint"
+	"github.com/weirnet/weir/offline/render"
+	"github.com/weirnet/weir/offline/rulediff"
+	"github.com/weirnet/weir/offline/simulate"
+	"github.com/weirnet/weir/offline/workspace"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 func (a *app) policyDiff() *cobra.Command {
@@ -223,7 +222,7 @@ func (o *offline) checkComparable(sides *workspace.Pair, old, now *folder.Folder
 	for _, e := range sides.SettingsEdits {
 		warnings = append(warnings, source.Problem{File: gate.FileName, Warning: true, Text: e.Text})
 	}
-	if !peering.HasPolicy(old.Sketch) && !peering.HasPolicy(now.Sketch) {
+	if !folder.HasPolicy(old.Sketch) && !folder.HasPolicy(now.Sketch) {
 		warnings = append(warnings, source.Problem{File: now.Path, Warning: true, Text: "no policy was read on either side"})
 	}
 	for _, w := range warnings {

@@ -7,11 +7,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/cli/internal/recording"
-	"github.com/weirnet/weir/cli/internal/workspace"
-	"github.com/weirnet/weir/internal/offline/amend"
-	"github.com/weirnet/weir/internal/offline/repo"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/cli/recording"
+	"github.com/weirnet/weir/offline/amend"
+	"github.com/weirnet/weir/offline/repo"
+	"github.com/weirnet/weir/offline/workspace"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // openFolder opens the files that weir policy suggest changes.

@@ -13,22 +13,22 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
-	flowv1 "github.com/weirnet/weir/api/flow/v1"
+	"github.com/weirnet/weir/api/flow/v1"
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/internal/offline/denials"
-	"github.com/weirnet/weir/internal/offline/remedy"
-	"github.com/weirnet/weir/internal/offline/traffic"
-	"github.com/weirnet/weir/internal/otherengine"
-	"github.com/weirnet/weir/pkg/hubble/wire"
+	"github.com/weirnet/weir/cli/ui"
+	"github.com/weirnet/weir/offline/denials"
+	"github.com/weirnet/weir/offline/replay"
+	"github.com/weirnet/weir/offline/simulate"
+	"github.com/weirnet/weir/offline/suggest"
+	"github.com/weirnet/weir/offline/traffic"
+	"github.com/weirnet/weir/pkg/flow/wire"
+	"github.com/weirnet/weir/pkg/history"
 	"github.com/weirnet/weir/pkg/labels"
-	"github.com/weirnet/weir/pkg/offline/replay"
-	"github.com/weirnet/weir/pkg/offline/simulate"
-	"github.com/weirnet/weir/pkg/offline/suggest"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/oracle"
+	"github.com/weirnet/weir/pkg/policy/otherengine"
+	"github.com/weirnet/weir/pkg/policy/target"
 	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/target"
 	wtypes "github.com/weirnet/weir/pkg/types"
 )
 
@@ -213,7 +213,7 @@ func (r repair) byUI(t require.TestingT) (files map[string]string, warnings stri
 	})
 	require.NoError(t, err)
 
-	found, err := remedy.For(x, suggest.Surroundings{})
+	found, err := ui.RemedyFor(x, suggest.Surroundings{})
 	require.NoError(t, err)
 	return r.withFile(found.YAML), strings.Join(slices.Concat(found.Obstacles, found.Notes), "\n")
 }

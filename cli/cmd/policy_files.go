@@ -1,8 +1,8 @@
 package cmd
 
 import (
-	"github.com/weirnet/weir/cli/internal/workspace"
-	"github.com/weirnet/weir/pkg/filesource"
+	"github.com/weirnet/weir/offline/workspace"
+	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 // policyPathHelp says how fmt reads a PATH.

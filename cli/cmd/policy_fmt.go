@@ -9,12 +9,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/cli/internal/layout"
-	"github.com/weirnet/weir/cli/internal/workspace"
-	"github.com/weirnet/weir/internal/offline/userfiles"
-	"github.com/weirnet/weir/pkg/filesource"
-	"github.com/weirnet/weir/pkg/offline/format"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/cli/layout"
+	"github.com/weirnet/weir/offline/amend"
+	"github.com/weirnet/weir/offline/workspace"
+	"github.com/weirnet/weir/offline/yamltext"
+	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 func (a *app) policyFmt() *cobra.Command {
@@ -54,7 +54,7 @@ func (a *app) runFmt(in io.Reader, paths []string, write, check bool) error {
 		if err != nil {
 			return err
 		}
-		out, err := format.Format(text)
+		out, err := yamltext.Format(text)
 		if err != nil {
 			fmt.Fprintln(a.errOut, filesource.ProblemsOf(err, workspace.PrintableName(name))[0])
 			no = true
@@ -73,7 +73,7 @@ func (a *app) runFmt(in io.Reader, paths []string, write, check bool) error {
 			if bytes.Equal(text, out) {
 				continue
 			}
-			if err := userfiles.Save(userfiles.Edit{Path: name, Before: text, After: out}); errors.Is(err, userfiles.ErrLinked) {
+			if err := amend.Save(amend.FileEdit{Path: name, Before: text, After: out}); errors.Is(err, amend.ErrLinked) {
 				fmt.Fprintln(a.errOut, err)
 				no = true
 				continue

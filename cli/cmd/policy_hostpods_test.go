@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/offline/simulate"
 )
 
 // Two nodes; pods of the first, and pods in the networks of both.

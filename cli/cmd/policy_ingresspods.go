@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/weirnet/weir/cli/internal/kubeclient"
-	"github.com/weirnet/weir/cli/internal/livecluster"
-	"github.com/weirnet/weir/internal/service/ingresspods"
+	"github.com/weirnet/weir/cli/kubeclient"
+	"github.com/weirnet/weir/cli/livecluster"
+	"github.com/weirnet/weir/pkg/policy/k8s"
 )
 
 // ingressPodsFlag is the value of --ingress-pods. A repeated flag adds entries.
@@ -17,7 +17,7 @@ func (f *ingressPodsFlag) String() string { return string(*f) }
 func (f *ingressPodsFlag) Type() string   { return "strings" }
 
 func (f *ingressPodsFlag) Set(text string) error {
-	_, err := ingresspods.Parse(text)
+	_, err := k8s.ParseIngressPods(text)
 	*f = ingressPodsFlag(strings.Trim(string(*f)+","+text, ","))
 	return err
 }

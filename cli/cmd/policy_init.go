@@ -8,13 +8,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/cli/internal/ci"
-	"github.com/weirnet/weir/cli/internal/layout"
-	"github.com/weirnet/weir/cli/internal/workspace"
-	"github.com/weirnet/weir/internal/offline/gate"
-	"github.com/weirnet/weir/internal/offline/repo"
-	"github.com/weirnet/weir/pkg/offline/lint"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/cli/layout"
+	"github.com/weirnet/weir/offline/ci"
+	"github.com/weirnet/weir/offline/gate"
+	"github.com/weirnet/weir/offline/lint"
+	"github.com/weirnet/weir/offline/repo"
+	"github.com/weirnet/weir/offline/workspace"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // initFlags are the flags of "weir policy init".

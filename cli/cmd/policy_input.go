@@ -11,14 +11,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/cli/internal/workspace"
-	"github.com/weirnet/weir/internal/offline/manifests"
-	"github.com/weirnet/weir/internal/offline/rendercmd"
-	"github.com/weirnet/weir/internal/service/ingresspods"
-	"github.com/weirnet/weir/pkg/filesource"
+	"github.com/weirnet/weir/offline/workspace"
+	"github.com/weirnet/weir/offline/yamltext"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // repoHelp ends the details of the commands that have the flags of input.
@@ -48,14 +46,14 @@ func inputTopic() *cobra.Command {
 	return &cobra.Command{Use: "input", Short: "how commands read files, charts and clusters", Long: strings.Join(paragraphs, "\n\n")}
 }
 
-// input holds the flags that say how the commands without an agent read objects. cli/internal/workspace does the reading.
+// input holds the flags that say how the commands without an agent read objects. offline/workspace does the reading.
 type input struct {
 	parsed   workspace.Options // see options
 	contexts contexts
 	live     *liveCluster // nil for a command that reads no cluster
 
 	runRender bool
-	runner    *rendercmd.Runner
+	runner    *workspace.RenderRunner
 
 	command  *cobra.Command
 	streams  *workspace.Streams // shared by the runs for all contexts
@@ -65,7 +63,7 @@ type input struct {
 // flags adds them to a command.
 func (in *input) flags(c *cobra.Command) *cobra.Command {
 	in.command = c
-	in.runner = &rendercmd.Runner{}
+	in.runner = &workspace.RenderRunner{}
 	o := &in.parsed
 	o.Namespace.Value = "default"
 	o.Vars = map[string]string{}
@@ -77,7 +75,7 @@ func (in *input) flags(c *cobra.Command) *cobra.Command {
 	defer groupFlags(f, inputFlagGroup)()
 	f.VarP((*namespaceFlag)(&o.Namespace.Value), "namespace", "n", "namespace for objects without metadata.namespace")
 	f.BoolVar(&o.Replicas, "replicas", false, "derive as many pods from a workload as it has replicas, instead of one")
-	f.Var((*ingressPodsFlag)(&o.IngressPods), "ingress-pods", ingresspods.Help)
+	f.Var((*ingressPodsFlag)(&o.IngressPods), "ingress-pods", k8s.IngressPodsHelp)
 	f.StringSliceVar(&o.SkipKinds, "skip-kind", nil, "skip the objects of an unsupported `KIND`, such as PodSecurityPolicy, instead of refusing them")
 	f.Var(&in.contexts, "context", "add the files of one cluster, given as `NAME=DIR`; if repeated, the command runs once for each; this is not kubectl's --context")
 
@@ -120,7 +118,7 @@ func (in *input) options() workspace.Options {
 	o.Warn = in.warn
 	o.Context = in.contexts.current
 	if in.runRender {
-		o.RunRender = func(dir, command string) ([]*manifests.Object, error) {
+		o.RunRender = func(dir, command string) ([]*yamltext.Object, error) {
 			return in.runner.Objects(in.command.Context(), dir, command)
 		}
 	}

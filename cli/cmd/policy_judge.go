@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/weirnet/weir/pkg/offline/casefile"
-	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/offline/casefile"
+	"github.com/weirnet/weir/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/explain"
-	"github.com/weirnet/weir/pkg/target"
+	"github.com/weirnet/weir/pkg/policy/target"
 	"github.com/weirnet/weir/pkg/types"
 )
 

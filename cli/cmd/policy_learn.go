@@ -11,13 +11,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/cli/internal/recording"
-	"github.com/weirnet/weir/internal/learning"
-	"github.com/weirnet/weir/internal/offline/amend"
-	"github.com/weirnet/weir/internal/offline/denials"
-	"github.com/weirnet/weir/pkg/offline/suggest"
+	"github.com/weirnet/weir/cli/recording"
+	"github.com/weirnet/weir/offline/amend"
+	"github.com/weirnet/weir/offline/denials"
+	"github.com/weirnet/weir/offline/suggest"
+	"github.com/weirnet/weir/pkg/policy/learning"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 const minLearning = 10 * time.Second

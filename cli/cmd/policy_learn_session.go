@@ -9,12 +9,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirnet/weir/cli/internal/recording"
-	"github.com/weirnet/weir/internal/learning"
-	"github.com/weirnet/weir/internal/offline/amend"
-	"github.com/weirnet/weir/internal/offline/denials"
-	"github.com/weirnet/weir/pkg/spell"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/cli/recording"
+	"github.com/weirnet/weir/offline/amend"
+	"github.com/weirnet/weir/offline/denials"
+	"github.com/weirnet/weir/pkg/policy/learning"
+	"github.com/weirnet/weir/pkg/util/spell"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 const (

@@ -12,10 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/cli/internal/workspace"
-	"github.com/weirnet/weir/internal/offline/amend"
-	"github.com/weirnet/weir/internal/offline/denials"
-	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/offline/amend"
+	"github.com/weirnet/weir/offline/denials"
+	"github.com/weirnet/weir/offline/simulate"
+	"github.com/weirnet/weir/offline/workspace"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 

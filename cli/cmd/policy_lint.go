@@ -6,12 +6,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/cli/internal/ci"
-	"github.com/weirnet/weir/cli/internal/workspace"
-	"github.com/weirnet/weir/internal/offline/gate"
-	"github.com/weirnet/weir/pkg/offline/lint"
+	"github.com/weirnet/weir/offline/ci"
+	"github.com/weirnet/weir/offline/gate"
+	"github.com/weirnet/weir/offline/lint"
+	"github.com/weirnet/weir/offline/workspace"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 func (a *app) policyLint() *cobra.Command {

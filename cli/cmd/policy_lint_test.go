@@ -14,7 +14,7 @@ import (
 	"github.com/owenrumney/go-sarif/v3/pkg/report/v210/sarif"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/pkg/offline/lint"
+	"github.com/weirnet/weir/offline/lint"
 )
 
 // runWeir runs a command line and returns its exit code and output.

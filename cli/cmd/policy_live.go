@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/cli/internal/workspace"
-	"github.com/weirnet/weir/internal/egress"
-	"github.com/weirnet/weir/internal/otherengine"
+	"github.com/weirnet/weir/offline/workspace"
+	"github.com/weirnet/weir/pkg/egress"
+	"github.com/weirnet/weir/pkg/policy/otherengine"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
 )

@@ -10,13 +10,13 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	flowv1 "github.com/weirnet/weir/api/flow/v1"
+	"github.com/weirnet/weir/api/flow/v1"
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/offline/remedy"
-	"github.com/weirnet/weir/internal/offline/traffic"
-	"github.com/weirnet/weir/pkg/hubble/wire"
-	"github.com/weirnet/weir/pkg/offline/replay"
-	"github.com/weirnet/weir/pkg/offline/suggest"
+	"github.com/weirnet/weir/cli/ui"
+	"github.com/weirnet/weir/offline/replay"
+	"github.com/weirnet/weir/offline/suggest"
+	"github.com/weirnet/weir/offline/traffic"
+	"github.com/weirnet/weir/pkg/flow/wire"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 )
 
@@ -289,7 +289,7 @@ func TestARepairInACoarseNamespaceNamesTheClientsNamespace(t *testing.T) {
 			})
 			require.NoError(s, err)
 
-			found, err := remedy.For(x, suggest.Surroundings{})
+			found, err := ui.RemedyFor(x, suggest.Surroundings{})
 			require.NoError(s, err)
 			write(s.T, "policies/data/remedy.yaml", found.YAML)
 			return strings.Join(found.Notes, "\n")

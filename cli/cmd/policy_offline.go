@@ -11,15 +11,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/cli/folder"
-	"github.com/weirnet/weir/cli/internal/workspace"
-	"github.com/weirnet/weir/pkg/client"
-	"github.com/weirnet/weir/pkg/offline/simulate"
-	"github.com/weirnet/weir/pkg/offline/testfile"
+	"github.com/weirnet/weir/offline/folder"
+	"github.com/weirnet/weir/offline/simulate"
+	"github.com/weirnet/weir/offline/testfile"
+	"github.com/weirnet/weir/offline/workspace"
+	"github.com/weirnet/weir/pkg/api/client"
 	"github.com/weirnet/weir/pkg/policy/explain"
+	"github.com/weirnet/weir/pkg/policy/target"
 	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/target"
-	"github.com/weirnet/weir/pkg/target/wire"
 )
 
 // offline is the flags of commands that judge folders without an agent.
@@ -159,7 +158,7 @@ func folderNeedsFlag(c *cobra.Command, args []string) error {
 
 // explanations gives a result the form of the API.
 func explanations(r target.Result) []gen.Explanation {
-	out := wire.Explanations(r)
+	out := target.Explanations(r)
 	unnumber(out)
 	return out
 }

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/internal/offline/gate"
-	"github.com/weirnet/weir/pkg/filesource"
+	"github.com/weirnet/weir/offline/gate"
+	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 // peerFlags lets a command that has the flags of input read the other clusters of a mesh.

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/offline/denials"
+	"github.com/weirnet/weir/offline/denials"
 )
 
 func TestARepairRespectsAnIgnoredLabel(t *testing.T) {

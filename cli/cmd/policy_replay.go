@@ -7,11 +7,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirnet/weir/cli/folder"
-	"github.com/weirnet/weir/cli/internal/ci"
-	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/pkg/offline/replay"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/offline/ci"
+	"github.com/weirnet/weir/offline/folder"
+	"github.com/weirnet/weir/offline/replay"
+	"github.com/weirnet/weir/pkg/history"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 const replayHelp = "With --replay, the command compares only recorded connections and requests. The file comes from weir flows history, " +

@@ -8,12 +8,11 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/weirnet/weir/cli/folder"
-	"github.com/weirnet/weir/cli/internal/layout"
-	"github.com/weirnet/weir/internal/offline/summary"
-	"github.com/weirnet/weir/pkg/offline/render"
-	"github.com/weirnet/weir/pkg/offline/simulate"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/cli/layout"
+	"github.com/weirnet/weir/offline/folder"
+	"github.com/weirnet/weir/offline/render"
+	"github.com/weirnet/weir/offline/simulate"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // terminalWidth returns 0 for a file or a pipe.
@@ -93,7 +92,7 @@ func markUncertain(t *simulate.Table) {
 }
 
 func (a *app) printSummary(f *folder.Folder, c *simulate.Cluster) error {
-	if err := summary.Write(a.out, summary.Of(c, f.RemoteReleases), a.width); err != nil {
+	if err := simulate.WriteSummary(a.out, simulate.Summary(c, f.RemoteReleases), a.width); err != nil {
 		return err
 	}
 

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // policyStatus is the answer of "policy status".

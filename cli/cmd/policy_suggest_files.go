@@ -9,14 +9,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/cli/internal/workspace"
-	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/internal/offline/amend"
-	"github.com/weirnet/weir/internal/offline/proposal"
-	"github.com/weirnet/weir/internal/offline/traffic"
-	"github.com/weirnet/weir/pkg/offline/suggest"
+	"github.com/weirnet/weir/offline/amend"
+	"github.com/weirnet/weir/offline/proposal"
+	"github.com/weirnet/weir/offline/suggest"
+	"github.com/weirnet/weir/offline/traffic"
+	"github.com/weirnet/weir/offline/workspace"
+	"github.com/weirnet/weir/pkg/history"
 	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 const outputDirFlag = "output-dir"

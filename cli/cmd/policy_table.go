@@ -7,12 +7,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/cli/internal/workspace"
-	"github.com/weirnet/weir/pkg/offline/render"
-	"github.com/weirnet/weir/pkg/offline/simulate"
-	"github.com/weirnet/weir/pkg/offline/testfile"
+	"github.com/weirnet/weir/offline/render"
+	"github.com/weirnet/weir/offline/simulate"
+	"github.com/weirnet/weir/offline/testfile"
+	"github.com/weirnet/weir/offline/workspace"
+	"github.com/weirnet/weir/pkg/policy/target"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/target"
 )
 
 var tableFormats = map[string]func(io.Writer, []simulate.Table) error{

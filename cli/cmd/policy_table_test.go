@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/offline/simulate"
 )
 
 // closedShop makes a folder with more objects and three pods: web and db are isolated, but

@@ -9,7 +9,7 @@ import (
 	"github.com/weirnet/weir/api/v1/gen"
 )
 
-const targetsFolder = "../folder/testdata/targets"
+const targetsFolder = "../../offline/folder/testdata/targets"
 
 func TestExplainOfAServiceInEveryFormat(t *testing.T) {
 	explain := func(want int, args ...string) string {

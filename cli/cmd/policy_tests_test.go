@@ -14,7 +14,7 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/offline/simulate"
 )
 
 const shop = "../../examples/shop"

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/cli/internal/ci"
+	"github.com/weirnet/weir/offline/ci"
 )
 
 func TestNoOpeningOutsideTheKnownKindsPassesAsNothingDiffers(t *testing.T) {

@@ -8,14 +8,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/internal/allowall"
-	"github.com/weirnet/weir/internal/offline/census"
-	"github.com/weirnet/weir/internal/offline/inventory"
-	"github.com/weirnet/weir/internal/offline/placement"
-	"github.com/weirnet/weir/internal/offline/traffic"
-	"github.com/weirnet/weir/pkg/filesource"
-	"github.com/weirnet/weir/pkg/offline/replay"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/offline/amend"
+	"github.com/weirnet/weir/offline/inventory"
+	"github.com/weirnet/weir/offline/proposal"
+	"github.com/weirnet/weir/offline/replay"
+	"github.com/weirnet/weir/offline/traffic"
+	"github.com/weirnet/weir/pkg/policy/allowall"
+	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 func (a *app) policyUnused() *cobra.Command {
@@ -81,7 +81,7 @@ func (a *app) runUnused(c *cobra.Command, o *offline, recorded replayFlags, remo
 	}
 
 	var cluster *inventory.Inventory
-	var pods *census.Census // nil unless all kinds of the cluster were read
+	var pods *amend.Census // nil unless all kinds of the cluster were read
 	if isLive {
 		var unread []string
 		if cluster, unread, err = o.live.cluster().Inventory(c.Context()); err != nil {
@@ -90,7 +90,7 @@ func (a *app) runUnused(c *cobra.Command, o *offline, recorded replayFlags, remo
 		a.stderr().warn(unread...)
 		if unread == nil && !isPartial {
 			pods = takeCensus(f, cluster, in.Record)
-			for _, leftover := range placement.Leftovers(withoutInferred(f.Sketch)) {
+			for _, leftover := range proposal.Leftovers(withoutInferred(f.Sketch)) {
 				a.stderr().warn(leftover.Warning())
 			}
 		}

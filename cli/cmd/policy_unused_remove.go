@@ -6,22 +6,21 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirnet/weir/cli/folder"
-	"github.com/weirnet/weir/cli/internal/workspace"
-	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/internal/offline/amend"
-	"github.com/weirnet/weir/internal/offline/census"
-	"github.com/weirnet/weir/internal/offline/inventory"
-	"github.com/weirnet/weir/internal/offline/traffic"
-	"github.com/weirnet/weir/pkg/filesource"
-	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/offline/amend"
+	"github.com/weirnet/weir/offline/folder"
+	"github.com/weirnet/weir/offline/inventory"
+	"github.com/weirnet/weir/offline/simulate"
+	"github.com/weirnet/weir/offline/traffic"
+	"github.com/weirnet/weir/offline/workspace"
+	"github.com/weirnet/weir/pkg/history"
 	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // takeCensus counts the pods of a folder that was read with its cluster, except those that were made from selectors.
-func takeCensus(f *folder.Folder, cluster *inventory.Inventory, record *history.Record) *census.Census {
-	return census.New(withoutInferred(f.Sketch), cluster, traffic.Pods(record.Rows()))
+func takeCensus(f *folder.Folder, cluster *inventory.Inventory, record *history.Record) *amend.Census {
+	return amend.NewCensus(withoutInferred(f.Sketch), cluster, traffic.Pods(record.Rows()))
 }
 
 func withoutInferred(sketch simulate.Sketch) simulate.Sketch {
@@ -29,12 +28,12 @@ func withoutInferred(sketch simulate.Sketch) simulate.Sketch {
 	return sketch
 }
 
-// optionsWithoutGuess returns options that put the objects without a namespace into census.UnknownNamespace, unless -n or
+// optionsWithoutGuess returns options that put the objects without a namespace into amend.UnknownNamespace, unless -n or
 // the settings name one. The context's namespace says nothing about where a deployer puts them.
 func optionsWithoutGuess(o *offline) workspace.Options {
 	options := o.options()
 	if !options.Namespace.Given {
-		options.Namespace.Value = census.UnknownNamespace
+		options.Namespace.Value = amend.UnknownNamespace
 	}
 	return options
 }
@@ -48,7 +47,7 @@ func withoutGuessed(o *offline, args []string, policies []*types.Policy) []*type
 
 	guessed := map[filesource.Place]bool{}
 	for _, p := range deployed.Policies {
-		if p.Namespace == census.UnknownNamespace {
+		if p.Namespace == amend.UnknownNamespace {
 			guessed[filesource.Place{File: p.File, Line: p.Line}] = true
 		}
 	}
@@ -58,7 +57,7 @@ func withoutGuessed(o *offline, args []string, policies []*types.Policy) []*type
 }
 
 // removeGone is weir policy unused --remove.
-func (a *app) removeGone(o *offline, path string, pods *census.Census, record *history.Record) error {
+func (a *app) removeGone(o *offline, path string, pods *amend.Census, record *history.Record) error {
 	options := optionsWithoutGuess(o)
 	edited, err := amend.Open(path, workspace.Renderer(options))
 	if err != nil {

@@ -15,9 +15,9 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/cli/internal/workspace"
-	"github.com/weirnet/weir/internal/offline/traffic"
-	"github.com/weirnet/weir/pkg/offline/replay"
+	"github.com/weirnet/weir/offline/replay"
+	"github.com/weirnet/weir/offline/traffic"
+	"github.com/weirnet/weir/offline/workspace"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
 )

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/cli/internal/recording"
-	"github.com/weirnet/weir/cli/internal/workspace"
+	"github.com/weirnet/weir/cli/recording"
+	"github.com/weirnet/weir/offline/workspace"
 	"github.com/weirnet/weir/pkg/source"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/weirnet/weir/cli/internal/layout"
-	"github.com/weirnet/weir/pkg/client"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/cli/layout"
+	"github.com/weirnet/weir/pkg/api/client"
+	"github.com/weirnet/weir/pkg/util/spell"
 	"github.com/weirnet/weir/pkg/version"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/owenrumney/go-sarif/v3/pkg/report/v210/sarif"
 
-	"github.com/weirnet/weir/cli/internal/ci"
-	"github.com/weirnet/weir/pkg/offline/lint"
+	"github.com/weirnet/weir/offline/ci"
+	"github.com/weirnet/weir/offline/lint"
 	"github.com/weirnet/weir/pkg/version"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/cli/internal/layout"
+	"github.com/weirnet/weir/cli/layout"
 )
 
 // print writes whole lines, and wraps them on a terminal.

@@ -3,7 +3,7 @@ package cmd
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/internal/offline/settled"
+	"github.com/weirnet/weir/offline/suggest"
 )
 
 // settledFlag is --require-settled.
@@ -15,11 +15,11 @@ func (f *settledFlag) addSettledFlag(c *cobra.Command) {
 }
 
 // isMet reports whether a command may go on.
-func (f *settledFlag) isMet(r settled.Report) bool { return !f.requireSettled || r.AllSettled() }
+func (f *settledFlag) isMet(r suggest.SettledReport) bool { return !f.requireSettled || r.AllSettled() }
 
 // reportSettled prints a report, and returns errNo if it does not meet the flag. It calls a record too short only
 // where a long one is needed, as for rules of single workloads. Elsewhere the line about the coverage gives the length.
-func (f *settledFlag) reportSettled(to stream, r settled.Report, needsLongRecord bool) error {
+func (f *settledFlag) reportSettled(to stream, r suggest.SettledReport, needsLongRecord bool) error {
 	if !r.TooShort || needsLongRecord || f.requireSettled {
 		_ = to.print(r.Lines()...)
 	}

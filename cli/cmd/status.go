@@ -13,9 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/cli/internal/kubeclient"
-	"github.com/weirnet/weir/cli/remote"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/cli/kubeclient"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // statusPoll is how often --wait asks; fewAlike is how many warnings of one kind are
@@ -47,7 +46,7 @@ func (a *app) status() *cobra.Command {
 			}
 			nodes, err := live.awaitStatuses(c.Context(), wait)
 			if errors.Is(err, kubeclient.ErrNoConfig) && !live.chosen() && allNodes && os.Getenv("KUBERNETES_SERVICE_HOST") != "" {
-				var cluster remote.Cluster
+				var cluster kubeclient.Cluster
 				if cluster, err = openCluster(live.options, live.agentNamespace); err == nil {
 					nodes, err = cluster.Statuses(c.Context())
 				}
@@ -92,7 +91,7 @@ func (a *app) runStatus(c *cobra.Command, all bool, wait time.Duration) error {
 	return cmp.Or(err, exitOf(&s))
 }
 
-func (a *app) showStatusOfNodes(nodes []remote.NodeStatus, all bool) error {
+func (a *app) showStatusOfNodes(nodes []kubeclient.NodeStatus, all bool) error {
 	var statuses []*gen.Status
 	for _, n := range nodes {
 		statuses = append(statuses, n.Status)

@@ -12,12 +12,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/cli/internal/kubeclient"
-	"github.com/weirnet/weir/cli/internal/livecluster"
-	"github.com/weirnet/weir/cli/remote"
-	"github.com/weirnet/weir/internal/otherengine"
-	"github.com/weirnet/weir/pkg/spell"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/cli/kubeclient"
+	"github.com/weirnet/weir/cli/livecluster"
+	"github.com/weirnet/weir/pkg/policy/otherengine"
+	"github.com/weirnet/weir/pkg/util/spell"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 const (
@@ -26,7 +25,7 @@ const (
 )
 
 // awaitStatuses asks once, or until all agents are ready or the time is over.
-func (l *liveCluster) awaitStatuses(ctx context.Context, limit time.Duration) ([]remote.NodeStatus, error) {
+func (l *liveCluster) awaitStatuses(ctx context.Context, limit time.Duration) ([]kubeclient.NodeStatus, error) {
 	deadline := time.Now().Add(limit)
 	for {
 		nodes, err := l.statuses(ctx)
@@ -40,12 +39,12 @@ func (l *liveCluster) awaitStatuses(ctx context.Context, limit time.Duration) ([
 // heldWarning names a node's startup taint in its status. No agent raises it, because only the API server knows the taint.
 const heldWarning = "node-held"
 
-func isStarting(n remote.NodeStatus) bool {
+func isStarting(n kubeclient.NodeStatus) bool {
 	return n.Status == nil || !n.Status.Ready || slices.ContainsFunc(n.Status.Components, func(c gen.Component) bool { return c.Name == heldWarning })
 }
 
 // noteStartupTaint says that a node takes no pods, if it has the key of such a taint.
-func noteStartupTaint(n *remote.NodeStatus, key string) {
+func noteStartupTaint(n *kubeclient.NodeStatus, key string) {
 	if key == "" {
 		return
 	}
@@ -70,7 +69,7 @@ func noteStartupTaint(n *remote.NodeStatus, key string) {
 }
 
 // statuses returns a status or a problem for each node.
-func (l *liveCluster) statuses(ctx context.Context) ([]remote.NodeStatus, error) {
+func (l *liveCluster) statuses(ctx context.Context) ([]kubeclient.NodeStatus, error) {
 	kube, pods, err := l.agents(ctx)
 	if err != nil && !kubeclient.IsNotInstalled(err) {
 		return nil, err
@@ -81,13 +80,13 @@ func (l *liveCluster) statuses(ctx context.Context) ([]remote.NodeStatus, error)
 		return nil, cmp.Or(err, unlisted)
 	}
 
-	nodes := make([]remote.NodeStatus, len(asked))
+	nodes := make([]kubeclient.NodeStatus, len(asked))
 	var calls errgroup.Group
 	calls.SetLimit(livecluster.ExecsAtOnce)
 	for i, node := range asked {
 		calls.Go(func() error {
 			status, err := agentStatus(ctx, kube, pods, node)
-			nodes[i] = remote.NodeStatus{Node: node.Name, Status: status}
+			nodes[i] = kubeclient.NodeStatus{Node: node.Name, Status: status}
 			if err != nil {
 				nodes[i].Problem = printable(err.Error())
 			}
@@ -99,10 +98,10 @@ func (l *liveCluster) statuses(ctx context.Context) ([]remote.NodeStatus, error)
 }
 
 // mayBeChained reports whether a node has answered, and may leave room for a second engine.
-func mayBeChained(n remote.NodeStatus) bool { return n.Status != nil && n.Status.Routing == "" }
+func mayBeChained(n kubeclient.NodeStatus) bool { return n.Status != nil && n.Status.Routing == "" }
 
 // noteEngineBesideSwitch adds the plugin that the emergency switch does not stop to the agents' warnings of it.
-func noteEngineBesideSwitch(engine otherengine.Engine, nodes []remote.NodeStatus) {
+func noteEngineBesideSwitch(engine otherengine.Engine, nodes []kubeclient.NodeStatus) {
 	if engine.IsAbsent {
 		return
 	}

@@ -15,8 +15,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/cli/internal/kubeclient"
-	"github.com/weirnet/weir/cli/remote"
+	"github.com/weirnet/weir/cli/kubeclient"
 )
 
 // clusterWithAgents returns the kubeconfig of a server whose agents never answer. Without nodes it forbids to list them.
@@ -65,7 +64,7 @@ func TestTheAgentOfANodeThatHasLeftIsNotAsked(t *testing.T) {
 }
 
 func TestAHeldNodeIsNotWellAlthoughItsAgentIs(t *testing.T) {
-	n := remote.NodeStatus{Node: "n1", Status: &gen.Status{Ready: true, Verdict: gen.StateOk}}
+	n := kubeclient.NodeStatus{Node: "n1", Status: &gen.Status{Ready: true, Verdict: gen.StateOk}}
 	noteStartupTaint(&n, "")
 	require.NoError(t, exitOf(n.Status))
 	require.False(t, isStarting(n))

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirnet/weir/cli/internal/layout"
-	"github.com/weirnet/weir/internal/offline/warnings"
+	"github.com/weirnet/weir/cli/layout"
+	"github.com/weirnet/weir/offline/warnings"
 )
 
 // stream is the standard output or the standard error of a command that reports on traffic or on a cluster.

@@ -8,12 +8,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/chained/survey"
+	"github.com/weirnet/weir/cli/checks"
 )
 
 func TestATerminalGetsTheVerdictOfTheClusterFirstAndACommandToCopy(t *testing.T) {
-	report := survey.Report{
-		Verdict:    survey.Fits,
+	report := checks.Report{
+		Verdict:    checks.Fits,
 		Kubernetes: "v1.34.3",
 		Command:    "helm install weir install/chart -n kube-system --set chained.enabled=true",
 	}

@@ -5,7 +5,7 @@ import (
 
 	"github.com/google/nftables"
 
-	"github.com/weirnet/weir/internal/linux/nft"
+	"github.com/weirnet/weir/pkg/datapath/nft"
 )
 
 func listNftables(ctx context.Context) (string, error) { return nft.List(ctx, &nftables.Table{}, true) }

@@ -15,16 +15,16 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	flowv1 "github.com/weirnet/weir/api/flow/v1"
-	"github.com/weirnet/weir/cli/folder"
-	"github.com/weirnet/weir/cli/internal/ci"
-	"github.com/weirnet/weir/cli/internal/clusterflows"
-	"github.com/weirnet/weir/pkg/filesource"
-	"github.com/weirnet/weir/pkg/hubble/wire"
+	"github.com/weirnet/weir/api/flow/v1"
+	"github.com/weirnet/weir/cli/livecluster"
+	"github.com/weirnet/weir/cli/ui"
+	"github.com/weirnet/weir/offline/ci"
+	"github.com/weirnet/weir/offline/folder"
+	"github.com/weirnet/weir/offline/render"
+	"github.com/weirnet/weir/pkg/flow/wire"
 	"github.com/weirnet/weir/pkg/labels"
-	"github.com/weirnet/weir/pkg/offline/render"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/ui"
+	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 // uiOptions are the flags of weir ui.
@@ -74,7 +74,7 @@ func (a *app) serveUI(ctx context.Context, o uiOptions) error {
 	}
 	defer source.Close()
 	if _, err := source.GetStatus(ctx, &flowv1.GetStatusRequest{}); err != nil {
-		return clusterflows.WithAdvice(source, err)
+		return livecluster.WithFlowsAdvice(source, err)
 	}
 	return a.servePage(ctx, &ui.Page{Source: source, Filters: parseFilters, Diff: o.diff}, o)
 }

@@ -8,11 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/cli/internal/kubeclient"
-	"github.com/weirnet/weir/cli/internal/uiserver"
-	"github.com/weirnet/weir/internal/service/ingresspods"
-	"github.com/weirnet/weir/pkg/hubble/transport"
-	"github.com/weirnet/weir/pkg/ui"
+	"github.com/weirnet/weir/cli/kubeclient"
+	"github.com/weirnet/weir/cli/ui"
+	"github.com/weirnet/weir/pkg/flow/transport"
+	"github.com/weirnet/weir/pkg/policy/k8s"
 )
 
 // clusterUI holds the flags of weir serve-ui, which only the chart runs.
@@ -48,7 +47,7 @@ func (a *app) serveClusterUI() *cobra.Command {
 }
 
 func (o clusterUI) serve(ctx context.Context, log *slog.Logger) error {
-	entries, err := ingresspods.Parse(o.allowFrom)
+	entries, err := k8s.ParseIngressPods(o.allowFrom)
 	if err != nil {
 		return fmt.Errorf("--allow-from has the form of %w", err)
 	}
@@ -68,12 +67,12 @@ func (o clusterUI) serve(ctx context.Context, log *slog.Logger) error {
 		if err != nil {
 			return fmt.Errorf("--listen-tls-address: %w", err)
 		}
-		listeners = append(listeners, uiserver.RequireCertificate(l, o.tlsDir, log))
+		listeners = append(listeners, ui.RequireCertificate(l, o.tlsDir, log))
 	}
 
 	source := transport.NewClient(transport.Target{Address: "unix://" + o.relay})
 	defer source.Close()
 	page := &ui.Page{Source: source, Filters: parseFilters, SelectorKeys: kube.SelectorKeys}
-	config := uiserver.Config{AllowFrom: entries, Pods: kube.SelectedPods, Hosts: o.hosts, Log: log}
-	return uiserver.Serve(ctx, page.SharedHandler(), config, listeners...)
+	config := ui.Access{AllowFrom: entries, Pods: kube.SelectedPods, Hosts: o.hosts, Log: log}
+	return ui.Serve(ctx, page.SharedHandler(), config, listeners...)
 }

@@ -8,12 +8,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/weirnet/weir/cli/internal/kubeclient"
-	"github.com/weirnet/weir/cli/internal/recording"
-	"github.com/weirnet/weir/cli/internal/workspace"
-	"github.com/weirnet/weir/internal/offline/folderview"
-	"github.com/weirnet/weir/internal/offline/repo"
-	"github.com/weirnet/weir/pkg/ui"
+	"github.com/weirnet/weir/cli/kubeclient"
+	"github.com/weirnet/weir/cli/recording"
+	"github.com/weirnet/weir/cli/ui"
+	"github.com/weirnet/weir/offline/repo"
+	"github.com/weirnet/weir/offline/workspace"
 )
 
 // uiSources are the sources of weir ui besides an agent or a relay.
@@ -38,13 +37,13 @@ func (s *uiSources) flags(c *cobra.Command) *cobra.Command {
 	return c
 }
 
-func (s *uiSources) readFolder(path string) (folderview.Input, error) {
+func (s *uiSources) readFolder(path string) (ui.FolderInput, error) {
 	f, err := s.files.readArgs([]string{path})
 	if err != nil {
-		return folderview.Input{}, err
+		return ui.FolderInput{}, err
 	}
 
-	in := folderview.Input{Path: f.Path, Sketch: f.Sketch, RemoteReleases: f.RemoteReleases}
+	in := ui.FolderInput{Path: f.Path, Sketch: f.Sketch, RemoteReleases: f.RemoteReleases}
 	for _, p := range slices.Concat(f.Gaps, f.Unread, workspace.AddressWarning(f, "", "")) {
 		in.Unread = append(in.Unread, p.String())
 	}
@@ -105,7 +104,7 @@ func (a *app) serveFolderUI(ctx context.Context, o uiOptions, s *uiSources, path
 
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	view := &folderview.View{Path: path, Read: func() (folderview.Input, error) {
+	view := &ui.FolderView{Path: path, Read: func() (ui.FolderInput, error) {
 		in, err := s.readFolder(path)
 		if errors.Is(err, repo.ErrEndless) {
 			stop(err)

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/pkg/version"
 )
 

@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/why/whytext"
-	"github.com/weirnet/weir/pkg/client"
-	"github.com/weirnet/weir/pkg/target"
+	"github.com/weirnet/weir/pkg/api/client"
+	"github.com/weirnet/weir/pkg/policy/target"
+	"github.com/weirnet/weir/pkg/policy/whytext"
 )
 
 // whyOptions are the flags of weir why.

@@ -9,10 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/cli/internal/layout"
-	"github.com/weirnet/weir/internal/why/rejudge"
-	"github.com/weirnet/weir/pkg/drop"
-	"github.com/weirnet/weir/pkg/flow/filter"
+	"github.com/weirnet/weir/cli/layout"
+	"github.com/weirnet/weir/pkg/flow"
+	"github.com/weirnet/weir/pkg/flow/drop"
 	"github.com/weirnet/weir/pkg/policy/explain"
 )
 
@@ -50,7 +49,7 @@ func (a *app) withLast(c *cobra.Command, o *whyOptions) *cobra.Command {
 		if e.L7.Protocol == "TLS" {
 			e.L7.ServerName = cmp.Or(e.L7.ServerName, explain.NoServerName)
 		}
-		for flag, value := range map[string]string{"http": rejudge.HTTPRequest(e.L7), "host": e.L7.Host, "dns": e.L7.Query,
+		for flag, value := range map[string]string{"http": explain.HTTPRequest(e.L7), "host": e.L7.Host, "dns": e.L7.Query,
 			"server-name": e.L7.ServerName, "ech": fmt.Sprint(e.L7.Ech)} {
 			if err := c.Flags().Set(flag, printable(value)); err != nil {
 				return err
@@ -69,7 +68,7 @@ func (a *app) withLast(c *cobra.Command, o *whyOptions) *cobra.Command {
 
 // lastFlow returns the newest flow that a policy has "denied" or "allowed".
 func (a *app) lastFlow(c *cobra.Command, live *liveCluster, verdict string) (gen.Event, error) {
-	f, known := map[string]filter.Filter{
+	f, known := map[string]flow.Filter{
 		"allowed": {"type": {"verdict", "l7"}, "verdict": {"allow"}},
 		"denied": {"type": {"drop", "audit", "l7"}, "drop_reason_desc": {
 			drop.Policy.String(), drop.PolicyDeny.String(), drop.IdentityUnknown.String(), drop.PrefixClosed.String()}},
@@ -77,7 +76,7 @@ func (a *app) lastFlow(c *cobra.Command, live *liveCluster, verdict string) (gen
 	if !known {
 		return gen.Event{}, usageError{fmt.Sprintf("--last %q is not known; give DENIED or ALLOWED", verdict)}
 	}
-	events, _, err := a.bufferedFlows(c.Context(), live, flowQuery{allow: []filter.Filter{f}, last: 1})
+	events, _, err := a.bufferedFlows(c.Context(), live, flowQuery{allow: []flow.Filter{f}, last: 1})
 	if len(events) == 0 {
 		return gen.Event{}, cmp.Or(err, fmt.Errorf("the buffer has no flow that a policy has %s; weir observe --type drop shows drops for other reasons", verdict))
 	}

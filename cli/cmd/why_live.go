@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/cli/internal/bothends"
-	"github.com/weirnet/weir/cli/internal/kubeclient"
-	"github.com/weirnet/weir/pkg/target"
+	"github.com/weirnet/weir/cli/bothends"
+	"github.com/weirnet/weir/cli/kubeclient"
+	"github.com/weirnet/weir/pkg/policy/target"
 )
 
 // whyInCluster judges a connection in Weir and in the cluster's second engine, and warns of what neither verdict shows.

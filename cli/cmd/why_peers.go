@@ -8,10 +8,10 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/weirnet/weir/cli/internal/kubeclient"
-	"github.com/weirnet/weir/cli/internal/livecluster"
-	"github.com/weirnet/weir/pkg/client"
-	"github.com/weirnet/weir/pkg/target"
+	"github.com/weirnet/weir/cli/kubeclient"
+	"github.com/weirnet/weir/cli/livecluster"
+	"github.com/weirnet/weir/pkg/api/client"
+	"github.com/weirnet/weir/pkg/policy/target"
 )
 
 // agentPool connects to the agents of one cluster when they are needed.

@@ -20,7 +20,7 @@
 // # Neighbours
 //
 // cli and the tests in test/ call it. It starts weir-agent, weir-cni and the stores as processes;
-// pkg/filesource lists the files to copy.
+// pkg/source/filesource lists the files to copy.
 //
 // # Rules
 //
@@ -35,4 +35,26 @@
 // # Try it
 //
 //	make build && bin/weir lab up examples/shop && bin/weir lab probe
+//
+// # JOIN cli/probe
+//
+// Package probe sends packets in a lab, follows the agent's events meanwhile, and makes
+// truth tables from both.
+//
+// # What
+//
+// A Recorder keeps the events of an agent. Matrix probes every pair, and for each
+// denied pair it finds the direction and the rule that denied it.
+//
+// # Neighbours
+//
+// cli/cmd and the tests in test/ call it; it uses cli/lab and pkg/api/client.
+//
+// # Rules
+//
+// A probe without an answer and without an event is shown as "?", never as denied.
+// Pods also probe the frontends of Services; the cell shows the verdict for the chosen backend.
+// A probe that is redirected to the proxy counts as passed.
+// A packet that one node denies at egress gives no event on another. Matrix then asks the
+// destination's agent for its verdict, and says so beside the rule.
 package lab

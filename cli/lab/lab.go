@@ -10,9 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirnet/weir/internal/stored"
-	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 // Port is a declared port that the lab serves.
@@ -136,7 +135,7 @@ func Open(dir string) (*Lab, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading the lab's record: %w", err)
 	}
-	if err := stored.CheckVersion(filepath.Join(dir, "lab.json"), text, 1); err != nil {
+	if err := atomicfile.CheckVersion(filepath.Join(dir, "lab.json"), text, 1); err != nil {
 		return nil, fmt.Errorf("%w; use the weir that started the lab", err)
 	}
 	l := &Lab{dir: dir, Record: Record{Version: 1}} // if the file names none

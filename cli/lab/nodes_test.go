@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/pkg/filesource"
+	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 func TestTheCopyOfAFolderSaysWhereEachPodRuns(t *testing.T) {

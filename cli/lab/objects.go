@@ -14,7 +14,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/weirnet/weir/pkg/filesource"
+	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 // NodesFile is the file in the nodes' folder with the Node objects that the lab has added.

@@ -12,7 +12,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/weirnet/weir/internal/encryption/wireguard"
+	"github.com/weirnet/weir/pkg/encryption/wireguard"
 )
 
 // encryptionFlags returns the settings that an agent of NodeSpecs needs beside --encryption.

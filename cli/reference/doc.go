@@ -6,7 +6,7 @@
 //
 // # Neighbours
 //
-// cli/cmd has the commands; "go generate ./cli" runs this one.
+// cli/cmd has the commands; "go generate ./cli/reference" runs this one.
 //
 // # Rules
 //
@@ -15,5 +15,7 @@
 //
 // # Try it
 //
-//	go generate ./cli && git diff docs/cli.md
+//	go generate ./cli/reference && git diff docs/cli.md
 package main
+
+//go:generate go run . ../../docs/cli.md

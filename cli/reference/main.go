@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/weirnet/weir/cli/cmd"
-	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 func main() {
@@ -44,7 +44,7 @@ func Page() ([]byte, error) {
 		}
 	}
 	var b bytes.Buffer
-	b.WriteString("<!-- Written by go generate ./cli from the commands. Do not edit. -->\n\n# Commands\n")
+	b.WriteString("<!-- Written by go generate ./cli/reference from the commands. Do not edit. -->\n\n# Commands\n")
 	write(&b, cmd.Root(), map[string]*cobra.Command{})
 	return b.Bytes(), nil
 }

@@ -17,9 +17,9 @@ func TestThePageIsUpToDate(t *testing.T) {
 	want, err := Page()
 	require.NoError(t, err)
 	have, err := os.ReadFile("../../docs/cli.md")
-	require.NoError(t, err, "run go generate ./cli")
+	require.NoError(t, err, "run go generate ./cli/reference")
 	if string(want) != string(have) {
-		t.Error("docs/cli.md is stale; run go generate ./cli")
+		t.Error("docs/cli.md is stale; run go generate ./cli/reference")
 	}
 }
 

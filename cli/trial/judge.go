@@ -6,13 +6,13 @@ import (
 	"maps"
 	"net/netip"
 
-	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/offline/simulate"
 	pkgendpoint "github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/endpoint/plan"
+	"github.com/weirnet/weir/pkg/endpoint/regeneration"
+	"github.com/weirnet/weir/pkg/flow/drop"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/maps/ipcachemap"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
-	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/types"
 	wtypes "github.com/weirnet/weir/pkg/types"
 )
@@ -114,7 +114,7 @@ func (j *Judge) seat(ctx context.Context, ends []simulate.End) (*seat, error) {
 	s := j.seats[key]
 	if s == nil {
 		i := len(j.seats)
-		e, err := j.node.Load(ctx, plan.Layout{
+		e, err := j.node.Load(ctx, regeneration.Layout{
 			ID: firstID + uint16(i), Identity: ends[0].Identity, IfIndex: 1000 + i, IPv4: key[0], IPv6: key[1],
 			MAC: wtypes.MAC{2, 0, 0, 1, byte(i >> 8), byte(i)}, NodeMAC: wtypes.MAC{2, 0, 0, 2, byte(i >> 8), byte(i)},
 		})

@@ -3,8 +3,8 @@ package trial
 import (
 	"testing"
 
+	"github.com/weirnet/weir/offline/simulate"
 	"github.com/weirnet/weir/pkg/labels"
-	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/testutils"
 	wtypes "github.com/weirnet/weir/pkg/types"

@@ -19,13 +19,13 @@ import (
 	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	pkgendpoint "github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/endpoint/plan"
+	"github.com/weirnet/weir/pkg/endpoint/regeneration"
+	"github.com/weirnet/weir/pkg/flow/monitor"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/maps/ipcachemap"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
 	"github.com/weirnet/weir/pkg/maps/policymap"
-	"github.com/weirnet/weir/pkg/monitor"
 	"github.com/weirnet/weir/pkg/policy"
 )
 
@@ -106,12 +106,12 @@ func (n *Node) Close() error {
 
 // Endpoint is a pair of loaded entry programs.
 type Endpoint struct {
-	Layout   plan.Layout // as the programs were loaded
+	Layout   regeneration.Layout // as the programs were loaded
 	From, To *ebpf.Program
 }
 
 // Load loads the programs of an endpoint.
-func (n *Node) Load(ctx context.Context, layout plan.Layout) (*Endpoint, error) {
+func (n *Node) Load(ctx context.Context, layout regeneration.Layout) (*Endpoint, error) {
 	e := &Endpoint{Layout: layout}
 	n.ids = append(n.ids, layout.ID)
 	if err := n.Config.SetMAC(layout.ID, layout.MAC); err != nil {

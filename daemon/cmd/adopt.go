@@ -6,15 +6,14 @@ import (
 
 	"github.com/cilium/hive/cell"
 
-	"github.com/weirnet/weir/internal/chained/adopt"
-	"github.com/weirnet/weir/internal/chained/foreign"
-	"github.com/weirnet/weir/internal/chained/masquerade"
+	"github.com/weirnet/weir/pkg/chained/adopt"
+	"github.com/weirnet/weir/pkg/chained/connections"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/endpoint/creator"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/ipcache"
-	"github.com/weirnet/weir/pkg/startup"
+	"github.com/weirnet/weir/pkg/util/startup"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
@@ -32,17 +31,17 @@ type adoptionNeeds struct {
 type adoption struct {
 	cell.In
 	Adopter      *adopt.Adopter
-	Modes        *foreign.Modes
-	Masquerading *masquerade.Watcher
+	Modes        *adopt.Modes
+	Masquerading *connections.MasqueradeWatcher
 }
 
 func (c *Config) adoptionModule() startup.Module {
 	watch := func(ctx context.Context, m adoption) error { return m.Adopter.Run(ctx, m.Modes.Apply) }
-	lookForMasquerading := func(ctx context.Context, w *masquerade.Watcher) error {
+	lookForMasquerading := func(ctx context.Context, w *connections.MasqueradeWatcher) error {
 		w.Run(ctx)
 		return nil
 	}
-	newAdopter := func(n adoptionNeeds, w *masquerade.Watcher) *adopt.Adopter {
+	newAdopter := func(n adoptionNeeds, w *connections.MasqueradeWatcher) *adopt.Adopter {
 		return &adopt.Adopter{
 			Node:        c.NodeName,
 			NetnsDirs:   c.netnsDirs,
@@ -68,14 +67,14 @@ func (c *Config) adoptionModule() startup.Module {
 			}
 		}},
 		Steps: []startup.Step{
-			startup.Loop("adopting pods", watch, foreign.StepModes, startup.Runtime),
-			startup.Loop("looking for masqueraded pods", lookForMasquerading, foreign.StepModes),
+			startup.Loop("adopting pods", watch, adopt.StepModes, startup.Runtime),
+			startup.Loop("looking for masqueraded pods", lookForMasquerading, adopt.StepModes),
 		},
 	}
 }
 
-func (c *Config) newMasqueradeWatcher(n adoptionNeeds) *masquerade.Watcher {
-	w := &masquerade.Watcher{
+func (c *Config) newMasqueradeWatcher(n adoptionNeeds) *connections.MasqueradeWatcher {
+	w := &connections.MasqueradeWatcher{
 		Node:      c.NodeName,
 		Enforces:  c.chained.EnforcesAny(),
 		Maps:      n.Maps,

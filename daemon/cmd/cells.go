@@ -7,32 +7,30 @@ import (
 	"net/netip"
 	"strings"
 
-	"github.com/weirnet/weir/internal/budget"
-	"github.com/weirnet/weir/internal/chained"
-	copycell "github.com/weirnet/weir/internal/history/copies/writer/cell"
-	denialscell "github.com/weirnet/weir/internal/history/opendenials/cell"
 	"github.com/weirnet/weir/pkg/api"
 	apicell "github.com/weirnet/weir/pkg/api/cell"
 	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/chained"
 	datapathcell "github.com/weirnet/weir/pkg/datapath/cell"
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
 	endpointcell "github.com/weirnet/weir/pkg/endpoint/cell"
-	"github.com/weirnet/weir/pkg/filesource"
-	sourcecell "github.com/weirnet/weir/pkg/filesource/cell"
+	hubblecell "github.com/weirnet/weir/pkg/flow/cell"
 	"github.com/weirnet/weir/pkg/health"
+	denialscell "github.com/weirnet/weir/pkg/history/cell"
 	hostcell "github.com/weirnet/weir/pkg/hostpolicy/cell"
-	hubblecell "github.com/weirnet/weir/pkg/hubble/cell"
-	observercell "github.com/weirnet/weir/pkg/hubble/server/cell"
 	"github.com/weirnet/weir/pkg/ipam"
 	metricscell "github.com/weirnet/weir/pkg/metrics/cell"
 	nodecell "github.com/weirnet/weir/pkg/node/cell"
+	"github.com/weirnet/weir/pkg/policy/budget"
 	policycell "github.com/weirnet/weir/pkg/policy/cell"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	proxycell "github.com/weirnet/weir/pkg/proxy/cell"
 	"github.com/weirnet/weir/pkg/service"
 	servicecell "github.com/weirnet/weir/pkg/service/cell"
-	"github.com/weirnet/weir/pkg/settings"
-	"github.com/weirnet/weir/pkg/startup"
-	"github.com/weirnet/weir/pkg/upkeep"
+	sourcecell "github.com/weirnet/weir/pkg/source/cell"
+	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/util/settings"
+	"github.com/weirnet/weir/pkg/util/startup"
 )
 
 // modules lists the modules of an agent with this configuration. boot is the id of this
@@ -54,7 +52,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 			HoldsPods: c.chained.Mode == chained.Enforce, UDPIdle: c.udpIdle,
 		}.Module(),
 		denialscell.Config{Kubernetes: c.kubernetes.client, Events: c.history.events, Chained: c.chained}.Module(),
-		copycell.Config{On: c.history.copy && c.history.days > 0, Node: c.NodeName, Kubernetes: c.kubernetes.client}.Module(),
+		denialscell.CopyConfig{On: c.history.copy && c.history.days > 0, Node: c.NodeName, Kubernetes: c.kubernetes.client}.Module(),
 		{ID: "settings", Does: "the settings in force", Provide: []any{c.openSettings}, Steps: []startup.Step{c.followRouting()}},
 		metricscell.Config{Addr: c.metrics, Flows: c.flowsAt, Context: c.FlowMetricsContext, Aliases: c.MetricsCompat != "", Kubernetes: c.kubernetes.client}.Module(),
 		apicell.Config{
@@ -79,7 +77,7 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 		}.Module(),
 		c.node(boot).Module(),
 		c.sharing().Module(),
-		observercell.Config{Socket: c.Observer.Socket, SocketGroup: c.SocketGroup, Addr: c.Observer.addr, Certificates: c.Observer.Certificates}.Module(),
+		hubblecell.ObserverConfig{Socket: c.Observer.Socket, SocketGroup: c.SocketGroup, Addr: c.Observer.addr, Certificates: c.Observer.Certificates}.Module(),
 		policycell.Config{
 			StateDir: c.StateDir, DataDir: c.DataDir, Mode: mode, Pools: c.localPodPrefixes(),
 			UnknownPods: c.cluster.MultiNode || c.chained.On || len(c.podCIDRs) > 0, Cluster: c.ClusterName, Forwarded: c.cluster.NodePorts || c.cluster.KubeProxy || c.chained.On,

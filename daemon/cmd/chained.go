@@ -9,11 +9,11 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/weirnet/weir/internal/chained"
-	"github.com/weirnet/weir/internal/chained/foreign"
 	"github.com/weirnet/weir/pkg/bpf"
-	"github.com/weirnet/weir/pkg/startup"
-	"github.com/weirnet/weir/pkg/upkeep"
+	"github.com/weirnet/weir/pkg/chained"
+	"github.com/weirnet/weir/pkg/chained/adopt"
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
+	"github.com/weirnet/weir/pkg/util/startup"
 )
 
 func (c *Config) chainedFlags(fs *pflag.FlagSet) {
@@ -81,7 +81,7 @@ func (c *Config) validateChained(fs *pflag.FlagSet) error {
 // checkModeSwitch refuses a node that was set up in the other mode.
 func (c *Config) checkModeSwitch() error {
 	if !c.chained.On {
-		if links, _ := foreign.List(); len(links) > 0 { // the survey reports links that cannot be listed
+		if links, _ := adopt.ForeignLinks(); len(links) > 0 { // the survey reports links that cannot be listed
 			return fmt.Errorf("pods of another plugin run in chained mode, such as that of link %s; "+
 				"start with --chained, or first run weir-agent cleanup --chained", links[0].Name)
 		}
@@ -107,7 +107,7 @@ func (c *Config) localPodPrefixes() []netip.Prefix {
 // foreignMTU returns nil if Weir chooses the MTU of pods.
 func (c *Config) foreignMTU() func() int {
 	if c.chained.On {
-		return foreign.MTU
+		return adopt.ForeignMTU
 	}
 	return nil
 }

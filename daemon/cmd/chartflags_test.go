@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/routerpod"
 	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/node/routerpod"
 )
 
 // defaultForChart returns the default of a flag as the chart compares it: a duration in seconds, and no value of this machine.

@@ -9,28 +9,27 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/weirnet/weir/internal/chained/owndrops"
-	egresskernel "github.com/weirnet/weir/internal/egress/kernel"
-	"github.com/weirnet/weir/internal/encryption"
-	historystore "github.com/weirnet/weir/internal/history/store"
-	"github.com/weirnet/weir/internal/mesh/peers"
-	"github.com/weirnet/weir/internal/service/announce"
-	"github.com/weirnet/weir/internal/service/udpredirect"
 	"github.com/weirnet/weir/pkg/api"
 	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/chained/owndrops"
 	"github.com/weirnet/weir/pkg/datapath/link"
 	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/datapath/route"
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
+	egresskernel "github.com/weirnet/weir/pkg/egress/kernel"
+	"github.com/weirnet/weir/pkg/encryption"
 	"github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/filesource/lastgood"
+	"github.com/weirnet/weir/pkg/history"
 	"github.com/weirnet/weir/pkg/hostpolicy"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/ipam"
 	"github.com/weirnet/weir/pkg/k8s"
+	"github.com/weirnet/weir/pkg/mesh/peers"
 	"github.com/weirnet/weir/pkg/service"
-	"github.com/weirnet/weir/pkg/settings"
+	"github.com/weirnet/weir/pkg/service/announce"
 	"github.com/weirnet/weir/pkg/sharing"
-	"github.com/weirnet/weir/pkg/upkeep"
+	"github.com/weirnet/weir/pkg/source/lastgood"
+	"github.com/weirnet/weir/pkg/util/settings"
 )
 
 // cleanUp undoes what agents with this configuration left on the node: the CNI
@@ -87,7 +86,7 @@ func cleanUp(c *Config, dry, keepData bool, out io.Writer) error {
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("cleaning up: %w", err)
 	}
-	errs = append(errs, udpredirect.Remove(context.Background()))
+	errs = append(errs, service.RemoveUDPRedirects(context.Background()))
 	for _, path := range data {
 		errs = append(errs, os.RemoveAll(path))
 	}
@@ -115,7 +114,7 @@ const downgradeBackupDir = "policies.before-downgrade"
 func (c *Config) durable() []string {
 	names := append(lastgood.Folders(), endpoint.SettingsDir, k8s.Dir, sharing.UsedDir, downgradeBackupDir, encryption.Dir)
 	var found []string
-	for _, name := range []string{cache.FileName, settings.FileName, hostpolicy.FileName, "host-policy-boot.json", peers.FileName, ipam.HistoryFileName, historystore.FileName, owndrops.FileName} {
+	for _, name := range []string{cache.FileName, settings.FileName, hostpolicy.FileName, "host-policy-boot.json", peers.FileName, ipam.HistoryFileName, history.FileName, owndrops.FileName} {
 		files, _ := filepath.Glob(filepath.Join(c.DataDir, name+"*")) // also damaged ones that were set aside
 		found = append(found, files...)
 	}

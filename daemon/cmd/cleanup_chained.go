@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/weirnet/weir/internal/chained/foreign"
-	"github.com/weirnet/weir/internal/chained/uninstall"
 	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/chained/adopt"
+	"github.com/weirnet/weir/pkg/chained/connections"
 )
 
 // leaveChain takes Weir out of another plugin's configuration and links. It also does so without the
@@ -19,12 +19,12 @@ func (c *Config) leaveChain(out io.Writer) error {
 		}
 	}
 
-	links, err := foreign.List()
+	links, err := adopt.ForeignLinks()
 	if err != nil || (len(links) == 0 && !c.chained.On) {
 		return err
 	}
 
-	node := uninstall.Node{Root: bpf.Root{Path: c.BPFRoot}, Sizes: c.mapSizes(), Proxy: c.proxyProcess(), Out: out}
+	node := connections.Uninstaller{Root: bpf.Root{Path: c.BPFRoot}, Sizes: c.mapSizes(), Proxy: c.proxyProcess(), Out: out}
 	for _, l := range links {
 		node.Links = append(node.Links, l.Index)
 	}
@@ -38,7 +38,7 @@ func (c *Config) listChain() (things []string, err error) {
 			return nil, err
 		}
 	}
-	links, err := foreign.List()
+	links, err := adopt.ForeignLinks()
 	for _, l := range links {
 		things = append(things, fmt.Sprintf("programs on link %s (%d), which stays", l.Name, l.Index))
 	}

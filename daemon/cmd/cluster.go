@@ -10,10 +10,10 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/weirnet/weir/internal/routerpod"
-	"github.com/weirnet/weir/internal/routingmode"
 	"github.com/weirnet/weir/pkg/datapath/route"
-	"github.com/weirnet/weir/pkg/settings"
+	"github.com/weirnet/weir/pkg/node/routerpod"
+	"github.com/weirnet/weir/pkg/node/routingmode"
+	"github.com/weirnet/weir/pkg/util/settings"
 )
 
 // clusterFlags declares the settings for traffic that leaves the node or goes to a Service.

@@ -17,22 +17,22 @@ import (
 	"github.com/spf13/pflag"
 	"sigs.k8s.io/yaml"
 
-	"github.com/weirnet/weir/internal/chained"
-	"github.com/weirnet/weir/internal/routerpod/tracker"
-	"github.com/weirnet/weir/internal/service/ingresspods"
 	"github.com/weirnet/weir/pkg/api"
-	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/bpf"
-	"github.com/weirnet/weir/pkg/cluster"
+	"github.com/weirnet/weir/pkg/chained"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/hostpolicy"
 	"github.com/weirnet/weir/pkg/labels"
-	"github.com/weirnet/weir/pkg/logging"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/maps/eventsmap"
 	"github.com/weirnet/weir/pkg/maps/policymap"
 	"github.com/weirnet/weir/pkg/metrics"
-	"github.com/weirnet/weir/pkg/settings"
+	"github.com/weirnet/weir/pkg/node/cluster"
+	"github.com/weirnet/weir/pkg/node/routerpod"
+	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
+	"github.com/weirnet/weir/pkg/util/logging"
+	"github.com/weirnet/weir/pkg/util/settings"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -117,7 +117,7 @@ type Config struct {
 	publicKeyDir string
 
 	routerPods []string
-	routers    tracker.Settings
+	routers    routerpod.Settings
 
 	kubernetes kubernetes
 	store      sharedStore
@@ -161,7 +161,7 @@ func (c *Config) flags() *pflag.FlagSet {
 	c.encryptionFlags(fs)
 	c.store.flags(fs)
 	fs.StringVar(&c.Enforcement, "policy-enforcement", "default", "which pods are isolated: default (those that a policy selects), always (all) or never (none)")
-	fs.StringSliceVar(&c.ingressPods, "ingress-pods", nil, ingresspods.Help)
+	fs.StringSliceVar(&c.ingressPods, "ingress-pods", nil, k8s.IngressPodsHelp)
 	fs.StringVar(&c.DenyResponse, "deny-response", "none", "the answer to a pod whose packet this node denies: none, or reject (a TCP reset, for UDP \"port unreachable\"); weir config set changes it at run time")
 	c.hostFlags(fs)
 	c.proxy.flags(fs)
@@ -358,7 +358,7 @@ func (c *Config) validate() error {
 	if !slices.Contains([]string{"default", "always", "never"}, c.Enforcement) {
 		return fmt.Errorf("policy-enforcement: %q is not known; give default, always or never", c.Enforcement)
 	}
-	if _, err := ingresspods.Parse(strings.Join(c.ingressPods, ",")); err != nil {
+	if _, err := k8s.ParseIngressPods(strings.Join(c.ingressPods, ",")); err != nil {
 		return err
 	}
 	if _, err := settings.ParseDenyResponse(c.DenyResponse); err != nil {

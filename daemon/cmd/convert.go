@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/weirnet/weir/internal/outside/exitmap"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/identity/cache"
+	"github.com/weirnet/weir/pkg/maps/exitmap"
 )
 
 // convert prepares the node for an older version: it writes the checkpoint of identities as

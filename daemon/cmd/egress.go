@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/pflag"
 
-	egresscell "github.com/weirnet/weir/internal/egress/cell"
-	"github.com/weirnet/weir/internal/egress/kernel"
-	"github.com/weirnet/weir/internal/egress/router"
-	"github.com/weirnet/weir/pkg/startup"
+	egresscell "github.com/weirnet/weir/pkg/egress/cell"
+	"github.com/weirnet/weir/pkg/egress/kernel"
+	"github.com/weirnet/weir/pkg/egress/router"
+	"github.com/weirnet/weir/pkg/util/startup"
 )
 
 // egressSettings are those of the egress gateway.

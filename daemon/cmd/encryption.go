@@ -10,10 +10,9 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/weirnet/weir/internal/encryption"
-	"github.com/weirnet/weir/internal/encryption/keydir"
 	"github.com/weirnet/weir/pkg/datapath/route"
-	"github.com/weirnet/weir/pkg/kvstore"
+	"github.com/weirnet/weir/pkg/encryption"
+	"github.com/weirnet/weir/pkg/sharing/kvstore"
 )
 
 func (c *Config) encryptionFlags(fs *pflag.FlagSet) {
@@ -81,7 +80,7 @@ func (c *Config) validateEncryption() error {
 func (c *Config) openKeyExchange() (encryption.Exchange, error) {
 	switch {
 	case c.publicKeyDir != "":
-		return keydir.Folder{Path: c.publicKeyDir, Node: c.NodeName}, nil
+		return encryption.Folder{Path: c.publicKeyDir, Node: c.NodeName}, nil
 	case c.kubernetes.client != nil:
 		return c.kubernetes.client.KeyExchange(c.NodeName), nil
 	case len(c.store.etcd.Endpoints) > 0:

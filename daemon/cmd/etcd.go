@@ -3,8 +3,8 @@ package cmd
 import (
 	"log/slog"
 
-	"github.com/weirnet/weir/pkg/kvstore"
-	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/sharing/kvstore"
+	"github.com/weirnet/weir/pkg/sharing/store"
 )
 
 // openEtcd returns the store of a node in etcd.

@@ -5,23 +5,23 @@ import (
 
 	"github.com/cilium/hive/cell"
 
-	"github.com/weirnet/weir/internal/chained/foreign"
-	"github.com/weirnet/weir/internal/chained/impact"
-	"github.com/weirnet/weir/internal/chained/owndrops"
-	"github.com/weirnet/weir/internal/routerpod/tracker"
+	"github.com/weirnet/weir/pkg/chained/adopt"
+	"github.com/weirnet/weir/pkg/chained/impact"
+	"github.com/weirnet/weir/pkg/chained/owndrops"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
-	"github.com/weirnet/weir/pkg/endpoint/survey"
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
+	"github.com/weirnet/weir/pkg/endpoint/restorer"
 	"github.com/weirnet/weir/pkg/endpointmanager"
+	"github.com/weirnet/weir/pkg/node/routerpod"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/startup"
-	"github.com/weirnet/weir/pkg/upkeep"
+	"github.com/weirnet/weir/pkg/util/startup"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
 type exemptions struct {
 	cell.In
-	Routers   *tracker.Tracker
+	Routers   *routerpod.Tracker
 	Endpoints *endpointmanager.Manager
 	Policies  *repository.Repository
 	Maps      *pinned.Maps
@@ -32,10 +32,10 @@ type exemptions struct {
 func (c *Config) exemptionsModule() startup.Module {
 	mode, _ := policytypes.ParseMode(c.Enforcement) // validated
 
-	newTracker := func(rows *tables.Tables, maps *pinned.Maps, found *survey.Survey) *tracker.Tracker {
-		return &tracker.Tracker{Settings: c.routers, Node: c.NodeName, Chained: true, Tables: rows, Maps: maps.Routers, Found: found.Records}
+	newTracker := func(rows *tables.Tables, maps *pinned.Maps, found *restorer.Survey) *routerpod.Tracker {
+		return &routerpod.Tracker{Settings: c.routers, Node: c.NodeName, Chained: true, Tables: rows, Maps: maps.Routers, Found: found.Records}
 	}
-	newOwnDrops := func(record *owndrops.Record, routers *tracker.Tracker, start *startup.Start) *impact.OwnDrops {
+	newOwnDrops := func(record *owndrops.Record, routers *routerpod.Tracker, start *startup.Start) *impact.OwnDrops {
 		return &impact.OwnDrops{Node: c.NodeName, Record: record, Routers: routers.Placements, Settings: c.chained, Mode: mode, Started: start.Begun()}
 	}
 
@@ -47,7 +47,7 @@ func (c *Config) exemptionsModule() startup.Module {
 		return nil
 	}
 	followSwitches := func(ctx context.Context, m exemptions) error {
-		return foreign.Switches{Mode: mode, Endpoints: m.Endpoints, Policies: m.Policies, Flags: m.Maps.Config}.Run(ctx)
+		return adopt.Switches{Mode: mode, Endpoints: m.Endpoints, Policies: m.Policies, Flags: m.Maps.Config}.Run(ctx)
 	}
 
 	// Both steps begin well before the first pod leaves audit.

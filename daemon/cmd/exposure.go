@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/pkg/datapath/route"
-	"github.com/weirnet/weir/pkg/loadbalancer"
+	"github.com/weirnet/weir/pkg/service/loadbalancer"
 )
 
 // exposure holds the settings for the outside clients of Services.

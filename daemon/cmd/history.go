@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/pkg/history"
 )
 
 // historySettings are those of the record of distinct connections.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/weirnet/weir/internal/linux"
 	"github.com/weirnet/weir/pkg/bpf"
-	"github.com/weirnet/weir/pkg/datapath/netfilter"
+	"github.com/weirnet/weir/pkg/bpf/linux"
+	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/hostpolicy"
 )
 
@@ -54,7 +54,7 @@ func (c *Config) passHostPolicy() error {
 	if !c.host.Mode.On() {
 		return hostpolicy.Detach(c.BPFRoot)
 	}
-	c.kubernetes.access.Dial, c.store.etcd.Dial = netfilter.Dial, netfilter.Dial
+	c.kubernetes.access.Dial, c.store.etcd.Dial = attach.DialAsAgent, attach.DialAsAgent
 	return nil
 }
 

@@ -13,11 +13,11 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/weirnet/weir/internal/routingmode"
 	"github.com/weirnet/weir/pkg/api"
 	apicell "github.com/weirnet/weir/pkg/api/cell"
 	"github.com/weirnet/weir/pkg/hostpolicy"
 	"github.com/weirnet/weir/pkg/k8s"
+	"github.com/weirnet/weir/pkg/node/routingmode"
 	"github.com/weirnet/weir/pkg/source"
 )
 

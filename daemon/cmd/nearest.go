@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // nearest returns the setting whose name takes the fewest edits to reach.

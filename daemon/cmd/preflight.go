@@ -9,12 +9,12 @@ import (
 	"net/netip"
 	"os"
 
-	"github.com/weirnet/weir/internal/routingmode"
+	"github.com/weirnet/weir/daemon/preflight"
 	"github.com/weirnet/weir/pkg/api"
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
 	"github.com/weirnet/weir/pkg/health"
-	"github.com/weirnet/weir/pkg/preflight"
-	"github.com/weirnet/weir/pkg/spell"
-	"github.com/weirnet/weir/pkg/upkeep"
+	"github.com/weirnet/weir/pkg/node/routingmode"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 func (c *Config) preflight() preflight.Node {

@@ -19,7 +19,7 @@ import (
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/datapath/rtnl"
-	"github.com/weirnet/weir/pkg/startup"
+	"github.com/weirnet/weir/pkg/util/startup"
 	"github.com/weirnet/weir/pkg/version"
 )
 

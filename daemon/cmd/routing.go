@@ -7,9 +7,9 @@ import (
 	"os"
 	"strings"
 
-	"github.com/weirnet/weir/internal/routingmode"
 	"github.com/weirnet/weir/pkg/datapath/route"
-	"github.com/weirnet/weir/pkg/startup"
+	"github.com/weirnet/weir/pkg/node/routingmode"
+	"github.com/weirnet/weir/pkg/util/startup"
 )
 
 // recallRouting begins the agreement on the routing mode. It runs before the agent waits for anything,

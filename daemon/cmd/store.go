@@ -15,7 +15,7 @@ import (
 	"github.com/weirnet/weir/pkg/maps/nodemap"
 	"github.com/weirnet/weir/pkg/sharing"
 	sharingcell "github.com/weirnet/weir/pkg/sharing/cell"
-	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/sharing/store"
 )
 
 // sharedStore holds the settings for a store that all nodes share.

@@ -7,8 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/weirnet/weir/internal/stored"
-	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 // lockData locks the data directory itself, so no file is left in it. The proxy, which
@@ -69,7 +68,7 @@ func (c *Config) checkVersions() error {
 				continue // reading a pipe would block
 			}
 			text, _ := os.ReadFile(path) // the file's module reports damage
-			newer = append(newer, stored.CheckVersion(path, text, format.version))
+			newer = append(newer, atomicfile.CheckVersion(path, text, format.version))
 		}
 	}
 

@@ -14,15 +14,15 @@ import (
 	"github.com/cilium/hive/cell"
 	"github.com/vishvananda/netlink"
 
-	"github.com/weirnet/weir/internal/conntrack/sizing"
-	"github.com/weirnet/weir/internal/linux/nldump"
 	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/datapath/nldump"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
+	"github.com/weirnet/weir/pkg/datapath/sizing"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/maps/policymap"
-	"github.com/weirnet/weir/pkg/startup"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/util/startup"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 // sizeTables fixes the sizes of the maps for this run, and refuses those that exceed the memory limit.

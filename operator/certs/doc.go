@@ -7,7 +7,7 @@
 //
 // # Neighbours
 //
-// operator/cmd calls it; pkg/hubble/transport reads the files at each handshake.
+// operator/cmd calls it; pkg/flow/transport reads the files at each handshake.
 // operator/webhook takes a self-signed certificate from it.
 //
 // # Rules

@@ -16,7 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/dynamic"
 
-	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 // SyncFolder keeps ca.crt and ca.key in the folder authority, and ca.crt, tls.crt and tls.key

@@ -12,7 +12,7 @@ import (
 	"github.com/weirnet/weir/operator/crds"
 	"github.com/weirnet/weir/operator/status"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 const ciliumGroup = "cilium.io"

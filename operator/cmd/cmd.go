@@ -19,13 +19,12 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 	"k8s.io/klog/v2"
 
-	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/internal/kube/failover"
-	"github.com/weirnet/weir/internal/kube/retryafter"
 	"github.com/weirnet/weir/operator/certs"
 	"github.com/weirnet/weir/operator/crds"
 	"github.com/weirnet/weir/operator/status"
 	"github.com/weirnet/weir/operator/webhook"
+	"github.com/weirnet/weir/pkg/history"
+	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
 	"github.com/weirnet/weir/pkg/version"
 )
@@ -102,8 +101,8 @@ func (o *operator) connect() (*rest.Config, error) {
 		return nil, fmt.Errorf("find the API server: %w; check --kubeconfig", err)
 	}
 	config.Wrap(o.metrics.countRequests)
-	config.Wrap(new(retryafter.Pauses).Wrap)
-	if err := failover.Configure(config, os.Getenv(failover.Variable)); err != nil {
+	config.Wrap(new(k8s.Pauses).Wrap)
+	if err := k8s.ConfigureFailover(config, os.Getenv(k8s.ServersVariable)); err != nil {
 		return nil, err
 	}
 	config.UserAgent, config.QPS, config.Burst = "weir-operator/"+version.String(), 50, 100

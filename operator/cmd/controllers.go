@@ -12,7 +12,6 @@ import (
 
 	"github.com/weirnet/weir/operator/gc"
 	"github.com/weirnet/weir/operator/ipam"
-	"github.com/weirnet/weir/operator/leader"
 	"github.com/weirnet/weir/operator/status"
 	"github.com/weirnet/weir/operator/taints"
 	"github.com/weirnet/weir/pkg/k8s"
@@ -41,7 +40,7 @@ func (o *operator) control(ctx context.Context, config *rest.Config) error {
 	if err != nil {
 		return err
 	}
-	election := &leader.Election{Lock: lock}
+	election := &Election{Lock: lock}
 	config = rest.CopyConfig(config)
 	config.Wrap(election.Fence)
 	fenced, err := k8s.ClientFor(config)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/pkg/kvstore"
+	"github.com/weirnet/weir/pkg/sharing/kvstore"
 )
 
 // newCollect returns the command for agents with identity-store=etcd. It needs no API server, and

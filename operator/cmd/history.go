@@ -8,9 +8,9 @@ import (
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/rest"
 
-	"github.com/weirnet/weir/internal/history/copies"
-	"github.com/weirnet/weir/internal/history/copies/keeper"
 	"github.com/weirnet/weir/operator/crds"
+	"github.com/weirnet/weir/operator/history"
+	"github.com/weirnet/weir/pkg/history/copies"
 	"github.com/weirnet/weir/pkg/k8s"
 )
 
@@ -33,7 +33,7 @@ func (o *operator) keepHistories(ctx context.Context, config *rest.Config, untyp
 		group.Go(func() { _ = o.keep(ctx, "history-CRD", period, install)() })
 	}
 
-	histories := keeper.New(ctx, &group, client, o.certificates.Namespace, o.historyDays)
+	histories := history.New(ctx, &group, client, o.certificates.Namespace, o.historyDays)
 	return o.keep(ctx, "history", 2*time.Second, histories.Sync)()
 }
 

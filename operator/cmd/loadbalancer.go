@@ -7,26 +7,25 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/weirnet/weir/internal/service/lbconfig"
-	"github.com/weirnet/weir/internal/service/lboperator"
-	"github.com/weirnet/weir/internal/service/lbwatch"
+	"github.com/weirnet/weir/operator/lbipam"
 	"github.com/weirnet/weir/pkg/k8s"
+	"github.com/weirnet/weir/pkg/service/lbconfig"
 )
 
 // newPools starts the watches of the controller, in goroutines of the group.
-func (o *operator) newPools(ctx context.Context, group *sync.WaitGroup, client *k8s.Client) *lboperator.Controller {
+func (o *operator) newPools(ctx context.Context, group *sync.WaitGroup, client *k8s.Client) *lbipam.Controller {
 	services := k8s.At[lbconfig.Service](client, "/api/v1/services")
-	return &lboperator.Controller{
-		Watcher: lbwatch.New(lbwatch.Sources{
+	return &lbipam.Controller{
+		Watcher: lbconfig.NewWatcher(lbconfig.Sources{
 			Services: services.Cache(ctx, group),
 			Nodes:    k8s.At[lbconfig.Node](client, "/api/v1/nodes").Cache(ctx, group),
-			Watch: func(path string) lbwatch.Cache[lbconfig.Object] {
+			Watch: func(path string) lbconfig.Cache[lbconfig.Object] {
 				return k8s.At[lbconfig.Object](client, path).Cache(ctx, group)
 			},
 			NotFound: k8s.NotFound,
 		}),
 		Services: services,
-		Objects:  func(path string) lboperator.Resource[lbconfig.Object] { return k8s.At[lbconfig.Object](client, path) },
+		Objects:  func(path string) lbipam.Resource[lbconfig.Object] { return k8s.At[lbconfig.Object](client, path) },
 		Event: func(ctx context.Context, e corev1.Event) error {
 			_, err := k8s.At[corev1.Event](client, "/api/v1/namespaces/"+e.Namespace+"/events").Create(ctx, e)
 			return err

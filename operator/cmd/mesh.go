@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync"
 
-	"github.com/weirnet/weir/internal/mesh/importer"
-	"github.com/weirnet/weir/internal/mesh/services"
+	"github.com/weirnet/weir/operator/mesh/importer"
+	"github.com/weirnet/weir/operator/mesh/services"
 	"github.com/weirnet/weir/pkg/k8s"
 )
 

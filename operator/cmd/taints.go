@@ -12,7 +12,7 @@ import (
 	"github.com/weirnet/weir/operator/taints"
 	"github.com/weirnet/weir/operator/webhook"
 	"github.com/weirnet/weir/pkg/k8s"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 func (o *operator) taintConfig() taints.Config {

@@ -18,7 +18,7 @@ import (
 	"github.com/weirnet/weir/operator/status"
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 // newUninstall is hidden because only the chart's hook may run it: without chained mode, it would cut all pods off.

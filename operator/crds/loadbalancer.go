@@ -9,8 +9,8 @@ import (
 	"k8s.io/client-go/dynamic"
 	"sigs.k8s.io/yaml"
 
-	"github.com/weirnet/weir/internal/service/lbconfig"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
+	"github.com/weirnet/weir/pkg/service/lbconfig"
 )
 
 // loadBalancerCRD prunes nothing, so that the operator can name an unsupported field. Raise its number with each change.

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"sigs.k8s.io/yaml"
 
-	"github.com/weirnet/weir/internal/stored/formats"
+	"github.com/weirnet/weir/pkg/testutils/formats"
 )
 
 func TestTheReleasedCRDOfEgressPoliciesIsKept(t *testing.T) {

@@ -3,17 +3,17 @@ package gc
 import (
 	"context"
 
-	"github.com/weirnet/weir/internal/mesh/importer"
-	"github.com/weirnet/weir/internal/mesh/meshapi"
-	"github.com/weirnet/weir/internal/mesh/podname"
+	"github.com/weirnet/weir/operator/mesh/importer"
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
+	"github.com/weirnet/weir/pkg/mesh"
+	"github.com/weirnet/weir/pkg/mesh/meshapi"
 )
 
 // peerOf returns the peer of which a slice is a copy, or "". An agent could set the label of
 // copies, but not this node.
 func peerOf(s v1alpha1.WeirEndpointSlice) string {
-	return podname.Peer(s.Spec.Node)
+	return mesh.PeerOf(s.Spec.Node)
 }
 
 // peers returns the names of the WeirPeers. The importer deletes the copies of other peers, but it

@@ -7,7 +7,7 @@
 //
 // # Neighbours
 //
-// pkg/ipam/clusterpool decides. operator/gc deletes the claims that nobody needs.
+// operator/ipam decides. operator/gc deletes the claims that nobody needs.
 //
 // # Rules
 //
@@ -17,4 +17,22 @@
 // # Try it
 //
 //	kubectl get weirpools,weirnodes,weirclaims
+//
+// # JOIN pkg/ipam/clusterpool
+//
+// Package clusterpool decides which prefixes of a pool a node gets.
+//
+// # What
+//
+// Plan takes pools, nodes and claims, and returns the next step for each node that waits.
+//
+// # Neighbours
+//
+// operator/ipam reads the state from the API server and takes the steps.
+//
+// # Rules
+//
+// A prefix is claimed in one plan, and granted in a later one if its claim overlaps no other.
+// So planners that race, or die between two steps, never grant an address twice. A prefix that
+// a node has stays taken, also if it is in no pool any more.
 package ipam

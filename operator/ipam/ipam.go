@@ -12,7 +12,6 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/weirnet/weir/pkg/ipam/clusterpool"
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
 )
@@ -75,7 +74,7 @@ func (a *Allocator) round(ctx context.Context) (settled bool, err error) {
 	}
 	own, settled := a.client.Own(), true
 	var errs []error
-	for _, step := range clusterpool.Plan(state) {
+	for _, step := range Plan(state) {
 		settled = settled && step.Problem != ""
 		switch n := nodes[step.Node]; {
 		case len(step.Grant) > 0:
@@ -107,7 +106,7 @@ type node struct {
 }
 
 // read lists the claims after the WeirNodes, on which both the plan and operator/gc rely.
-func (a *Allocator) read(ctx context.Context) (s clusterpool.State, byName map[string]v1alpha1.WeirNode, err error) {
+func (a *Allocator) read(ctx context.Context) (s State, byName map[string]v1alpha1.WeirNode, err error) {
 	own := a.client.Own()
 	agents, errAgents := own.Nodes.List(ctx)
 	claims, errClaims := own.Claims.List(ctx)
@@ -120,26 +119,26 @@ func (a *Allocator) read(ctx context.Context) (s clusterpool.State, byName map[s
 	if err = errors.Join(errAgents, errClaims, errPools, errNodes, err); err != nil {
 		return s, nil, err
 	}
-	s.Pools, byName = map[string][]clusterpool.Range{}, map[string]v1alpha1.WeirNode{}
+	s.Pools, byName = map[string][]Range{}, map[string]v1alpha1.WeirNode{}
 	for _, p := range pools {
 		for _, r := range []*v1alpha1.Range{p.Spec.IPv4, p.Spec.IPv6} {
 			if r != nil {
-				s.Pools[p.Name] = append(s.Pools[p.Name], clusterpool.Range{CIDRs: v1alpha1.Prefixes(r.CIDRs), MaskSize: int(r.MaskSize)})
+				s.Pools[p.Name] = append(s.Pools[p.Name], Range{CIDRs: v1alpha1.Prefixes(r.CIDRs), MaskSize: int(r.MaskSize)})
 			}
 		}
 	}
 	for _, c := range claims {
 		if p, ok := c.Prefix(); ok {
-			s.Claims = append(s.Claims, clusterpool.Claim{Prefix: p, Holder: c.Spec.Holder, Expiring: c.Expiring})
+			s.Claims = append(s.Claims, Claim{Prefix: p, Holder: c.Spec.Holder, Expiring: c.Expiring})
 		}
 	}
 	for _, c := range services {
 		for _, p := range v1alpha1.Prefixes(c.Spec.CIDRs) {
-			s.Reserved = append(s.Reserved, clusterpool.Reserved{Prefix: p, What: "the ServiceCIDR " + c.Name})
+			s.Reserved = append(s.Reserved, Reserved{Prefix: p, What: "the ServiceCIDR " + c.Name})
 		}
 	}
 	for _, n := range agents {
-		planned := clusterpool.Node{Name: n.Name, Pool: n.Spec.Pool, Granted: v1alpha1.Prefixes(n.Status.PodCIDRs)}
+		planned := Node{Name: n.Name, Pool: n.Spec.Pool, Granted: v1alpha1.Prefixes(n.Status.PodCIDRs)}
 		if n.Spec.Pool != "" { // without a pool nothing limits the agent's word, so its Node counts
 			byName[n.Name], planned.Uses = n, v1alpha1.Prefixes(n.Spec.PodCIDRs)
 		}
@@ -147,11 +146,11 @@ func (a *Allocator) read(ctx context.Context) (s clusterpool.State, byName map[s
 	}
 	for _, n := range nodes {
 		if _, ours := byName[n.Name]; !ours {
-			s.Nodes = append(s.Nodes, clusterpool.Node{Name: n.Name, Uses: v1alpha1.Prefixes(n.Spec.PodCIDRs)})
+			s.Nodes = append(s.Nodes, Node{Name: n.Name, Uses: v1alpha1.Prefixes(n.Spec.PodCIDRs)})
 		}
 		for _, text := range n.Status.Addresses {
 			if addr, err := netip.ParseAddr(text.Address); err == nil {
-				s.Reserved = append(s.Reserved, clusterpool.Reserved{Prefix: netip.PrefixFrom(addr, addr.BitLen()), What: "an address of the Node " + n.Name})
+				s.Reserved = append(s.Reserved, Reserved{Prefix: netip.PrefixFrom(addr, addr.BitLen()), What: "an address of the Node " + n.Name})
 			}
 		}
 	}

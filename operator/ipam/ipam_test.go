@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/client-go/rest"
 
-	"github.com/weirnet/weir/pkg/ipam/clusterpool"
 	"github.com/weirnet/weir/pkg/k8s"
 )
 
@@ -28,5 +27,5 @@ func TestAnAgentWithoutAPoolBlocksOnlyItsGrantAndThePrefixOfItsNode(t *testing.T
 	require.NoError(t, err)
 	state, _, err := (&Allocator{client: client}).read(t.Context())
 	require.NoError(t, err)
-	require.Equal(t, "[{b [10.1.2.0/24] [] }]", fmt.Sprint(clusterpool.Plan(state)))
+	require.Equal(t, "[{b [10.1.2.0/24] [] }]", fmt.Sprint(Plan(state)))
 }

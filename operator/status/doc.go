@@ -6,7 +6,7 @@
 // object. A NetworkPolicy has no status, so it gets only the Event. Enforced counts the
 // WeirNodes that have reached the resource version of a policy, and do not merely audit it.
 // A node has reached a version once that version is in all its kernel maps. The WeirNode of a deleted
-// Node does not count. A policy that any node has closed (internal/budget) is not enforced.
+// Node does not count. A policy that any node has closed (pkg/policy/budget) is not enforced.
 // Run also deletes the policy of "weir policy learn" after its deadline.
 //
 // # Neighbours

@@ -15,11 +15,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/resourceversion"
 
-	"github.com/weirnet/weir/internal/budget"
-	"github.com/weirnet/weir/internal/chained"
+	"github.com/weirnet/weir/pkg/chained"
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/pkg/policy/budget"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // progressEvery is the least time between two writes on a policy that some node lacks.

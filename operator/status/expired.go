@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/client-go/dynamic"
 
-	"github.com/weirnet/weir/internal/learning"
+	"github.com/weirnet/weir/pkg/policy/learning"
 )
 
 // deleteExpired removes the policy that a killed "weir policy learn" has left behind. Before its deadline, it asks for another call.

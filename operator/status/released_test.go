@@ -6,8 +6,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/weirnet/weir/internal/stored/formats"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
+	"github.com/weirnet/weir/pkg/testutils/formats"
 )
 
 func TestReleasedReportsOfTooLargePoliciesAreUnderstood(t *testing.T) {

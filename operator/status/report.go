@@ -16,7 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/dynamic"
 
-	"github.com/weirnet/weir/internal/egress"
+	"github.com/weirnet/weir/pkg/egress"
 	kube "github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 )

@@ -19,9 +19,9 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/util/workqueue"
 
-	"github.com/weirnet/weir/internal/egress"
-	table "github.com/weirnet/weir/internal/ingest/kinds"
+	"github.com/weirnet/weir/pkg/egress"
 	"github.com/weirnet/weir/pkg/k8s"
+	table "github.com/weirnet/weir/pkg/source/kinds"
 )
 
 // resync is the time between two checks of an unchanged object. A check renews an expired Event.

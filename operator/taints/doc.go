@@ -2,7 +2,7 @@
 //
 // In chained mode, the other plugin makes a node ready, and connects its pods without Weir. So while anything is enforced,
 // each new Node that will get an agent has a NoSchedule taint. Admit adds it as the Node is created, because the scheduler
-// can be faster than any controller. In every mode, the Controller removes the startup taints of internal/objects once the
+// can be faster than any controller. In every mode, the Controller removes the startup taints of pkg/source/objects once the
 // agent's pod is ready.
 //
 // # Neighbours

@@ -8,8 +8,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/k8s"
+	"github.com/weirnet/weir/pkg/source/objects"
 )
 
 // seenAnnotation marks a Node that must not get the taint again.

@@ -10,7 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
-	"github.com/weirnet/weir/internal/objects"
+	"github.com/weirnet/weir/pkg/source/objects"
 )
 
 func parse[T any](t *testing.T, text string) (v T) {

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 )
 
 // DefaultParallel is the default of Config.Parallel. It lets all pods of a node start at once.

@@ -11,14 +11,14 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 )
 
 const (
 	putEndpoint   = "PUT /v1/endpoint/{id}"
 	patchEndpoint = "PATCH /v1/endpoint/{id}"
 	postIPAM      = "POST /v1/ipam"
-	patchConfig   = "PATCH /v1/config" // it takes any field, because pkg/settings has the better message for an unknown one
+	patchConfig   = "PATCH /v1/config" // it takes any field, because pkg/util/settings has the better message for an unknown one
 )
 
 // fitting is a body that each operation takes.

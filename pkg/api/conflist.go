@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 // ConflistName is the file that the container runtime finds. Its presence makes

@@ -15,10 +15,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	v1 "github.com/weirnet/weir/api/v1"
-	"github.com/weirnet/weir/internal/stored"
-	"github.com/weirnet/weir/pkg/atomicfile"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 // DeleteQueue is the agent's side of the queue of CNI deletions. A plugin that finds no
@@ -182,7 +181,7 @@ func (q *DeleteQueue) bringOut() {
 // readRequest sets a damaged request aside, and leaves that of a newer plugin in its place.
 func readRequest(path string) (r v1.QueuedDelete, err error) {
 	damage := atomicfile.Load(path, func(b []byte) error {
-		if err = stored.CheckVersion(path, b, v1.QueueVersion); err != nil {
+		if err = atomicfile.CheckVersion(path, b, v1.QueueVersion); err != nil {
 			return nil
 		}
 		r.Version = 1 // if the file names none

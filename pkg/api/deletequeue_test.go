@@ -13,8 +13,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	v1 "github.com/weirnet/weir/api/v1"
-	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 func queued(t *testing.T, runDir, container string, at int) string {

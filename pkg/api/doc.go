@@ -10,7 +10,7 @@
 // # Neighbours
 //
 // The daemon joins Handlers with those of endpoint/api and gives the sources.
-// pkg/client, the CNI plugin and curl call it.
+// pkg/api/client, the CNI plugin and curl call it.
 //
 // # Rules
 //

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/egress"
-	"github.com/weirnet/weir/internal/egress/plan"
+	"github.com/weirnet/weir/pkg/egress"
+	"github.com/weirnet/weir/pkg/egress/plan"
 )
 
 // GetEgress returns the gateways of the egress policies, as this node sees them.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/encryption"
+	"github.com/weirnet/weir/pkg/encryption"
 )
 
 // encrypter is encryption.Manager.

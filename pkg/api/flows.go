@@ -7,13 +7,10 @@ import (
 	"net/http"
 	"time"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/pkg/flow"
-	"github.com/weirnet/weir/pkg/flow/filter"
-	"github.com/weirnet/weir/pkg/flow/stats"
-	"github.com/weirnet/weir/pkg/flow/wire"
-	"github.com/weirnet/weir/pkg/hubble/ring"
+	"github.com/weirnet/weir/pkg/flow/ring"
 )
 
 // GetFlows streams flows of the history as lines of JSON.
@@ -30,8 +27,8 @@ func (h *Handlers) GetFlows(ctx context.Context, r gen.GetFlowsRequestObject) (g
 	if err := cmp.Or(err1, err2); err != nil {
 		return nil, err
 	}
-	wanted, err1 := filter.Compile(allow, deny)
-	mask, err2 := wire.NewMask(p.Mask)
+	wanted, err1 := flow.CompileFilters(allow, deny)
+	mask, err2 := flow.NewMask(p.Mask)
 	if err := cmp.Or(err1, err2); err != nil {
 		return nil, v1.NewError(v1.CodeInvalid, err, "")
 	}
@@ -42,7 +39,7 @@ func (h *Handlers) GetFlows(ctx context.Context, r gen.GetFlowsRequestObject) (g
 	return flowStream{ctx, h.src.Flows.Open(q), mask}, nil
 }
 
-func parseFilters(parameter string, text *string) (list []filter.Filter, err error) {
+func parseFilters(parameter string, text *string) (list []flow.Filter, err error) {
 	if err := json.Unmarshal([]byte(cmp.Or(value(text), "[]")), &list); err != nil {
 		return nil, v1.Errorf(v1.CodeInvalid, `give a list such as [{"port":["80"]}]`, "%s: %w", parameter, err)
 	}
@@ -53,7 +50,7 @@ func parseFilters(parameter string, text *string) (list []filter.Filter, err err
 type flowStream struct {
 	ctx    context.Context
 	cursor *ring.Cursor
-	mask   wire.Mask
+	mask   flow.Mask
 }
 
 // VisitGetFlowsResponse is called by the generated server.
@@ -61,7 +58,7 @@ func (s flowStream) VisitGetFlowsResponse(w http.ResponseWriter) error {
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	w.WriteHeader(http.StatusOK)
 	lines, flush := jsonLines(w)
-	if err := s.cursor.Each(s.ctx, func(f *flow.Flow) error { return lines.Encode(s.mask.Apply(wire.Event(f))) }, flush); err != nil {
+	if err := s.cursor.Each(s.ctx, func(f *flow.Flow) error { return lines.Encode(s.mask.Apply(flow.ToEvent(f))) }, flush); err != nil {
 		// Cut the connection, so that the client does not take the answer as complete.
 		_ = flush()
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Unix(1, 0))
@@ -77,7 +74,7 @@ func (h *Handlers) GetFlowStats(ctx context.Context, r gen.GetFlowStatsRequestOb
 	if r.Params.Top < 0 {
 		return nil, v1.Errorf(v1.CodeInvalid, "give the length of the lists", "top: %d is negative", r.Params.Top)
 	}
-	sum, status := stats.New(), h.src.Flows.Status()
+	sum, status := flow.NewSummary(), h.src.Flows.Status()
 	err := h.src.Flows.Open(ring.Query{Since: value(r.Params.Since)}).Each(ctx, func(f *flow.Flow) error { sum.Add(f); return nil }, nil)
 	out := sum.Result(time.Now(), cmp.Or(r.Params.Top, 10))
 	out.Held, out.Size, out.Seen = status.Held, status.Size, status.Seen

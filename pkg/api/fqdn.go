@@ -5,7 +5,7 @@ import (
 	"context"
 	"net/netip"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/pkg/policy/types"
 )

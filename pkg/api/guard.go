@@ -15,7 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 )
 
 // Limits of a request's body in bytes, and how long it may take to arrive.

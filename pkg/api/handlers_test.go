@@ -10,11 +10,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/pkg/endpoint/id"
 	"github.com/weirnet/weir/pkg/flow"
-	"github.com/weirnet/weir/pkg/flow/wire"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
@@ -201,7 +200,7 @@ func TestAnEventSaysWhoAndWhereBothEndsAre(t *testing.T) {
 	numbered := func(n string) labels.LabelArray {
 		return labels.NewLabelArray(labels.New(labels.SourceK8s, "number", n))
 	}
-	got := wire.Packet(&flow.Flow{
+	got := flow.ToPacket(&flow.Flow{
 		Type: flow.Verdict, Verdict: types.Allow, Rule: 17,
 		Source:      flow.Peer{End: &flow.End{Identity: 1000, Labels: numbered("1000")}},
 		Destination: flow.Peer{Addr: netip.MustParseAddr("10.0.0.1"), Port: 80, PrefixIdentity: 1 << 24, End: &flow.End{Identity: 1001, Labels: numbered("1001"), Pod: "shop/db"}},

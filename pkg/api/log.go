@@ -3,7 +3,7 @@ package api
 import (
 	"context"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
 )
 

@@ -9,12 +9,10 @@ import (
 	"net/http"
 	"slices"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/pkg/endpoint/id"
 	"github.com/weirnet/weir/pkg/flow"
-	"github.com/weirnet/weir/pkg/flow/filter"
-	"github.com/weirnet/weir/pkg/flow/wire"
 	wiretypes "github.com/weirnet/weir/pkg/types"
 )
 
@@ -56,7 +54,7 @@ func (s stream) VisitGetMonitorResponse(w http.ResponseWriter) error {
 	var e gen.Event
 	// The status is already sent, or the client has left. So a failure can only end the
 	// stream.
-	_ = s.source.Follow(s.ctx, s.wanted, flush, func(f flow.Flow) error { e = wire.Packet(&f); return lines.Encode(&e) })
+	_ = s.source.Follow(s.ctx, s.wanted, flush, func(f flow.Flow) error { e = flow.ToPacket(&f); return lines.Encode(&e) })
 	_ = flush()
 	return nil
 }
@@ -73,7 +71,7 @@ var monitorTypes = []string{"drop", "verdict", "audit", "lost"}
 // newEventFilter reads the conditions of a request. ref is the endpoint that the request
 // names; if it names none, ref.Kind is "".
 func newEventFilter(p gen.GetMonitorParams) (wanted func(*flow.Flow) bool, ref id.Ref, err error) {
-	f := filter.Filter{"verdict": fieldValues(p.Verdict), "traffic_direction": fieldValues(p.Direction), "identity": fieldValues(p.Identity), "ip": fieldValues(p.IP), "port": fieldValues(p.Port)}
+	f := flow.Filter{"verdict": fieldValues(p.Verdict), "traffic_direction": fieldValues(p.Direction), "identity": fieldValues(p.Identity), "ip": fieldValues(p.IP), "port": fieldValues(p.Port)}
 	for _, t := range p.Type {
 		if !slices.Contains(monitorTypes, string(t)) {
 			return nil, ref, v1.Errorf(v1.CodeInvalid, "use drop, verdict, audit or lost; weir observe has more", "type: %q is not known", t)
@@ -98,7 +96,7 @@ func newEventFilter(p gen.GetMonitorParams) (wanted func(*flow.Flow) bool, ref i
 		}
 		f["protocol"] = fieldValues(new(uint8(proto)))
 	}
-	match, err := filter.Compile([]filter.Filter{f}, nil)
+	match, err := flow.CompileFilters([]flow.Filter{f}, nil)
 	if err != nil {
 		return nil, ref, v1.NewError(v1.CodeInvalid, err, "")
 	}

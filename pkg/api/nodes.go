@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/pkg/cluster"
+	"github.com/weirnet/weir/pkg/node/cluster"
 )
 
 // ListNodes lists the nodes with the paths to their pods.

@@ -10,15 +10,14 @@ import (
 	"strconv"
 	"strings"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/endpoint/id"
 	"github.com/weirnet/weir/pkg/policy/explain"
+	"github.com/weirnet/weir/pkg/policy/otherengine"
+	"github.com/weirnet/weir/pkg/policy/target"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/target"
-	"github.com/weirnet/weir/pkg/target/wire"
 	wiretypes "github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/why"
 )
@@ -167,9 +166,9 @@ func (h *Handlers) GetWhy(_ context.Context, r gen.GetWhyRequestObject) (gen.Get
 		return nil, err
 	}
 	if each := r.Params.Each; each != nil && *each {
-		return gen.GetWhy200JSONResponse(wire.Ungrouped(e)), nil
+		return gen.GetWhy200JSONResponse(target.Ungrouped(e)), nil
 	}
-	return gen.GetWhy200JSONResponse(wire.Explanations(e)[0]), nil
+	return gen.GetWhy200JSONResponse(target.Explanations(e)[0]), nil
 }
 
 // question reads the parameters of GET /why.

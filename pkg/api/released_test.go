@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	v1 "github.com/weirnet/weir/api/v1"
-	"github.com/weirnet/weir/internal/stored/formats"
+	"github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/pkg/testutils/formats"
 )
 
 func TestReleasedDeletionsAreCarriedOut(t *testing.T) {

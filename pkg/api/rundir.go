@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	v1 "github.com/weirnet/weir/api/v1"
-	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 // HoldRunDir locks the run directory until the result is closed or the process ends. The

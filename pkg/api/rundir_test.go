@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	v1 "github.com/weirnet/weir/api/v1"
-	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 func TestN25WhatStandsInThePlaceOfTheRunDirectorysLockIsSetAside(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
 )
 

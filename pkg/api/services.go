@@ -3,9 +3,9 @@ package api
 import (
 	"context"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/pkg/loadbalancer"
+	"github.com/weirnet/weir/pkg/service/loadbalancer"
 )
 
 func (h *Handlers) services() ([]loadbalancer.Service, error) {

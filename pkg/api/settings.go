@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/pkg/settings"
+	"github.com/weirnet/weir/pkg/util/settings"
 )
 
 // GetSettings returns all settings in force.

@@ -5,23 +5,22 @@ import (
 	"net/netip"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/egress"
-	"github.com/weirnet/weir/internal/egress/plan"
-	"github.com/weirnet/weir/internal/service/announce"
-	"github.com/weirnet/weir/pkg/cluster"
+	"github.com/weirnet/weir/pkg/egress"
+	"github.com/weirnet/weir/pkg/egress/plan"
 	"github.com/weirnet/weir/pkg/endpoint/id"
 	"github.com/weirnet/weir/pkg/flow"
-	"github.com/weirnet/weir/pkg/fqdn"
-	"github.com/weirnet/weir/pkg/hubble/ring"
+	"github.com/weirnet/weir/pkg/flow/ring"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
-	"github.com/weirnet/weir/pkg/loadbalancer"
-	"github.com/weirnet/weir/pkg/logging"
-	"github.com/weirnet/weir/pkg/nodehealth"
+	"github.com/weirnet/weir/pkg/node/cluster"
+	"github.com/weirnet/weir/pkg/policy/target"
 	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/settings"
+	"github.com/weirnet/weir/pkg/proxy/fqdn"
+	"github.com/weirnet/weir/pkg/service/announce"
+	"github.com/weirnet/weir/pkg/service/loadbalancer"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/target"
+	"github.com/weirnet/weir/pkg/util/logging"
+	"github.com/weirnet/weir/pkg/util/settings"
 	"github.com/weirnet/weir/pkg/why"
 )
 
@@ -45,7 +44,7 @@ type Sources struct {
 	Events     eventSource
 	Flows      *ring.Ring
 	Nodes      func() []cluster.Node
-	Probes     func() []nodehealth.Probe
+	Probes     func() []cluster.Probe
 	Log        *logging.Log
 	Settings   *settings.Settings
 	Encryption encrypter

@@ -13,7 +13,7 @@
 //
 // # Neighbours
 //
-// Read by pkg/maps/*, pkg/datapath/*, pkg/monitor and pkg/testutils. It imports
+// Read by pkg/maps/*, pkg/datapath/*, pkg/flow/monitor and pkg/testutils. It imports
 // nothing of the project.
 //
 // # Rules

@@ -3,10 +3,10 @@ package conditions
 import (
 	"slices"
 
-	"github.com/weirnet/weir/internal/allowall"
 	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/policy/allowall"
+	"github.com/weirnet/weir/pkg/policy/target"
 	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/target"
 )
 
 // switchWarnings warns of the emergency switch, and names the policies that it does not override.

@@ -13,20 +13,20 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
-	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 	"github.com/weirnet/weir/pkg/endpointmanager"
+	"github.com/weirnet/weir/pkg/flow/drop"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/ipcache"
-	"github.com/weirnet/weir/pkg/loadbalancer"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/service/loadbalancer"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
+	"github.com/weirnet/weir/pkg/util/wait"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -53,7 +53,7 @@ const (
 	codeMissing     = "programs-missing"
 	codeNoLabels    = "no-labels"
 	codeNotReady    = "not-ready"
-	codeOutsidePool = "pod-outside-pool" // cli/unmanaged reads it
+	codeOutsidePool = "pod-outside-pool" // cli/checks reads it
 	codeParsers     = "parser-conflict"
 	codePolicyMap   = "policy-map"
 	codePoolFull    = "pool-exhausted"

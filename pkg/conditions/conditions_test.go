@@ -11,7 +11,6 @@ import (
 
 	clicmd "github.com/weirnet/weir/cli/cmd"
 	"github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/endpoint/plan"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/identity"
@@ -51,7 +50,7 @@ func TestN50WarningsOfEndpointsSayWhatTheyBreak(t *testing.T) {
 		{"a mode that allows less than never", policytypes.ModeNever, mode(defaults), "", ""},
 		{"the node's mode as its own", policytypes.ModeNever, mode(policytypes.ModeNever), "", ""},
 		{"what the kernel has counts", defaults, func(r *endpoint.Row) {
-			r.Layout, r.KernelSettings.Enforcement = &plan.Layout{}, policytypes.EnforcementOf(policytypes.ModeNever)
+			r.Layout, r.KernelSettings.Enforcement = &regeneration.Layout{}, policytypes.EnforcementOf(policytypes.ModeNever)
 		}, codeEnforcement, health.BreaksEnforcement},
 		{"a policy that does not fit", defaults, func(r *endpoint.Row) { r.Degraded = "too many lines" }, codePolicyMap, health.BreaksPods},
 		{"a limit of bandwidth that cannot be read", defaults, func(r *endpoint.Row) { r.BandwidthProblem = "annotation" }, codeBandwidth, health.BreaksPods},

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/weirnet/weir/internal/backupmap"
-	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/flow/drop"
 	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/maps/backupmap"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/backupmap"
-	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/flow/drop"
 	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/maps/backupmap"
 )
 
 func TestLostConnectionsAndShortagesBreakPodsForAWhile(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 
-	"github.com/weirnet/weir/pkg/endpoint/plan"
+	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
 	"github.com/weirnet/weir/pkg/maps/policymap"
@@ -151,7 +151,7 @@ func (w *MapWriter) release(slot uint32, group string) error {
 }
 
 // WriteAddresses writes the entries of the endpoint map, with the prefix identities of IPv4 and IPv6.
-func (w *MapWriter) WriteAddresses(l plan.Layout, prefixes [2]identity.NumericIdentity) (failed error) {
+func (w *MapWriter) WriteAddresses(l regeneration.Layout, prefixes [2]identity.NumericIdentity) (failed error) {
 	for i, a := range []netip.Addr{l.IPv4, l.IPv6} {
 		if !a.IsValid() {
 			continue
@@ -190,7 +190,7 @@ func kernelEntry(e policytypes.Entry) policymap.Entry {
 }
 
 // KernelInfo is what the endpoint map says about one of the endpoint's addresses.
-func KernelInfo(l plan.Layout, prefix identity.NumericIdentity) lxcmap.Info {
+func KernelInfo(l regeneration.Layout, prefix identity.NumericIdentity) lxcmap.Info {
 	return lxcmap.Info{
 		IfIndex: uint32(l.IfIndex), Identity: uint32(l.Identity), PrefixIdentity: uint32(prefix),
 		ID: l.ID, MAC: l.MAC, NodeMAC: l.NodeMAC,

@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/pkg/endpoint/plan"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 	"github.com/weirnet/weir/pkg/identity"
 )
@@ -19,7 +18,7 @@ import (
 func queued(id uint16, c class, number identity.NumericIdentity) *Endpoint {
 	e, row := &Endpoint{ID: id}, &Row{Restored: c == classRestore, Wish: Wish{Identity: number}}
 	if c == classPolicy {
-		row.Layout = &plan.Layout{}
+		row.Layout = &regeneration.Layout{}
 	}
 	e.pub.Store(&publication{row: row})
 	return e

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
-	"github.com/weirnet/weir/pkg/fault"
+	"github.com/weirnet/weir/pkg/util/fault"
 )
 
 // statusSize is how many entries the status log keeps; the oldest is dropped first.

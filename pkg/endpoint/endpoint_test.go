@@ -13,7 +13,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/pkg/endpoint/plan"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
@@ -585,6 +584,6 @@ func TestKernelOrderSaysWhatBeatsSays(t *testing.T) {
 	}
 	require.EqualValues(t, 7, kernelEntry(policytypes.Entry{Verdict: policytypes.Allow, L7: 7}).L7)
 	require.True(t, kernelEntry(policytypes.Entry{}).Deny, "what was never judged is denied")
-	info := KernelInfo(plan.Layout{ID: 7, Identity: 9, IfIndex: 3}, 11)
+	info := KernelInfo(regeneration.Layout{ID: 7, Identity: 9, IfIndex: 3}, 11)
 	require.EqualValues(t, 11, info.PrefixIdentity)
 }

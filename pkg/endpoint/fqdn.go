@@ -11,7 +11,7 @@ import (
 type NameRefresher interface {
 	// RefreshNames returns when the proxy has written the addresses that it knows for the
 	// selectors to the kernel. It must not wait for new identities, because those wait for
-	// builds; pkg/fqdn makes them before a policy is imported.
+	// builds; pkg/proxy/fqdn makes them before a policy is imported.
 	RefreshNames(ctx context.Context, selectors []policytypes.NameMatch) error
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 // identities is identity/cache.

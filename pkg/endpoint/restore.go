@@ -14,13 +14,12 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/weirnet/weir/internal/stored"
-	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/endpoint/id"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 	"github.com/weirnet/weir/pkg/labels"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 // RecordVersion is written into every record. The agent does not start over a record with a
@@ -156,7 +155,7 @@ func parseRecord(b []byte, number uint16) (Record, error) {
 		return Record{}, err
 	}
 	rec := f.Record
-	if rec.Version == 0 && stored.Unversioned(b, "created") {
+	if rec.Version == 0 && atomicfile.Unversioned(b, "created") {
 		rec.Version = 1
 	}
 	switch {

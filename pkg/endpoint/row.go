@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/pkg/endpoint/id"
-	"github.com/weirnet/weir/pkg/endpoint/plan"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
@@ -56,7 +55,7 @@ type Link struct {
 func (l Link) Attachment() string { return id.Attachment(l.ContainerID, l.ContainerInterface) }
 
 // Addrs lists the addresses that are set, IPv4 first.
-func (l Link) Addrs() []netip.Addr { return plan.Layout{IPv4: l.IPv4, IPv6: l.IPv6}.Addrs() }
+func (l Link) Addrs() []netip.Addr { return regeneration.Layout{IPv4: l.IPv4, IPv6: l.IPv6}.Addrs() }
 
 // Spec is the request for the endpoint: that of the runtime when the endpoint was made,
 // with later changes by operators. The record on disk has all of it.
@@ -96,7 +95,7 @@ type Wish struct {
 // Realized is the state that a build has put into the kernel. Of the state that an
 // earlier agent left, only the slot is known.
 type Realized struct {
-	Layout *plan.Layout // nil: nothing, or not known after a restart
+	Layout *regeneration.Layout // nil: nothing, or not known after a restart
 	// PrefixIdentities are the ones in the endpoint map, for IPv4 and IPv6.
 	PrefixIdentities [2]identity.NumericIdentity
 	Slot             uint32   // policy slot in force; 0: deny everything
@@ -165,8 +164,8 @@ func (r *Row) readyFor(asked *Row) bool {
 }
 
 // Desired returns the layout that the kernel should have.
-func (r *Row) Desired() plan.Layout {
-	return plan.Layout{
+func (r *Row) Desired() regeneration.Layout {
+	return regeneration.Layout{
 		ID: r.ID, Identity: r.Identity, IfIndex: r.IfIndex,
 		MAC: r.MAC, NodeMAC: r.NodeMAC, IPv4: r.IPv4, IPv6: r.IPv6,
 	}

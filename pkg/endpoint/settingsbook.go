@@ -10,8 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weirnet/weir/internal/stored"
-	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 // maxKept is the number of pods whose settings are kept; the oldest settings are dropped
@@ -57,7 +56,7 @@ func OpenSettings(dir string) (*SettingsBook, *atomicfile.Damage, error) {
 		if err := json.Unmarshal(text, &f); err != nil {
 			return err
 		}
-		if f.Version < 1 && !stored.Unversioned(text, "pods") {
+		if f.Version < 1 && !atomicfile.Unversioned(text, "pods") {
 			return errors.New("the file has no version")
 		}
 		for _, k := range f.Pods {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/pkg/atomicfile"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 func TestN25SettingsOfAPodOutliveARebootAndBelongToThatPodAlone(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 // Times of moves. A move blocks all netlink writers of the node for 10-20 ms.

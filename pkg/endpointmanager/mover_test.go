@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/endpoint/plan"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 )
 
@@ -62,7 +61,7 @@ func (n *node) set(ifindex int, built bool) {
 	defer n.mu.Unlock()
 	r := &endpoint.Row{Spec: endpoint.Spec{ID: uint16(ifindex), Link: endpoint.Link{IfIndex: ifindex}}, State: regeneration.StateRegenerating}
 	if built {
-		r.State, r.Layout = regeneration.StateReady, &plan.Layout{}
+		r.State, r.Layout = regeneration.StateReady, &regeneration.Layout{}
 	}
 	if ifindex > len(n.rows) {
 		n.rows, n.left[ifindex] = append(n.rows, nil), 2

@@ -6,12 +6,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirnet/weir/internal/egress"
-	"github.com/weirnet/weir/internal/mesh/podname"
-	"github.com/weirnet/weir/internal/pathstate"
-	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/egress"
+	"github.com/weirnet/weir/pkg/flow/drop"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/mesh"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/types"
 )
@@ -92,8 +91,8 @@ func (e *End) Group() string {
 	switch {
 	case workload != "":
 		return e.Namespace() + "/" + workload
-	case podname.Peer(e.Pod) != "":
-		return podname.Group(e.Pod, e.Labels.Strings())
+	case mesh.PeerOf(e.Pod) != "":
+		return mesh.PodGroup(e.Pod, e.Labels.Strings())
 	case e.Pod != "":
 		return e.Pod
 	case e.Service != "":
@@ -149,7 +148,7 @@ type Flow struct {
 	ViaService  bool            // the client connected to a Service
 	Version     uint8           // of the data plane's record; 0 has no flag but Proxied
 	Loss        Loss            // of type Lost
-	Encryption  pathstate.State // of the path between the ends, when the agent read the event
+	Encryption  types.PathState // of the path between the ends, when the agent read the event
 }
 
 // HasPeers reports whether the flow is about traffic, so that both of its peers have an End.

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/weirnet/weir/internal/linux/sockdiag"
-	"github.com/weirnet/weir/pkg/datapath/netfilter"
+	"github.com/weirnet/weir/pkg/datapath/attach"
+	"github.com/weirnet/weir/pkg/datapath/nfct"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/policy/types"
 	wtypes "github.com/weirnet/weir/pkg/types"
@@ -68,7 +68,7 @@ func (e *Enforcer) judgeBootConnections(ctx context.Context) {
 
 // resetDenied resets the connections that the policy in force would not let begin. e.mu is held.
 func (e *Enforcer) resetDenied() error {
-	connections, err := sockdiag.Connections()
+	connections, err := nfct.Sockets()
 	for _, c := range connections {
 		if e.allows(c) {
 			continue
@@ -83,8 +83,8 @@ func (e *Enforcer) resetDenied() error {
 	return err
 }
 
-func (e *Enforcer) allows(c sockdiag.Connection) bool {
-	if c.Mark == netfilter.AgentMark || c.Peer.Addr().IsLoopback() || c.Peer.Addr() == c.Local.Addr() {
+func (e *Enforcer) allows(c nfct.Socket) bool {
+	if c.Mark == attach.AgentMark || c.Peer.Addr().IsLoopback() || c.Peer.Addr() == c.Local.Addr() {
 		return true
 	}
 

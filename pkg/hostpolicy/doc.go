@@ -10,7 +10,7 @@
 //
 // # Neighbours
 //
-// pkg/policy/repository calls it after each change, pkg/upkeep for repairs, pkg/why for questions.
+// pkg/policy/repository calls it after each change, pkg/datapath/upkeep for repairs, pkg/why for questions.
 //
 // # Rules
 //

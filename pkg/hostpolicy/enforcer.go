@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/identity"
@@ -22,8 +23,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/upkeep"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/util/wait"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
@@ -366,7 +366,7 @@ func (e *Enforcer) attach(ctx context.Context) (removed bool) {
 	return removed
 }
 
-// Repair is the step of pkg/upkeep for the programs, the word and the flags. Call it only after Start.
+// Repair is the step of pkg/datapath/upkeep for the programs, the word and the flags. Call it only after Start.
 func (e *Enforcer) Repair(ctx context.Context, _ upkeep.Scope, r *upkeep.Result) error {
 	if e.Unsupported {
 		return nil

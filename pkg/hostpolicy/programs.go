@@ -15,8 +15,8 @@ import (
 
 	bpfsources "github.com/weirnet/weir/bpf"
 	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/loader"
-	"github.com/weirnet/weir/pkg/datapath/netfilter"
 )
 
 // The maps that only the programs of host policy use.
@@ -38,7 +38,7 @@ func Attached(bpfRoot string) bool {
 
 // Detach removes the programs with their maps.
 func Detach(bpfRoot string) error {
-	if err := errors.Join(netfilter.Detach(linksDir(bpfRoot)), os.RemoveAll(filepath.Join(bpfRoot, ownDir))); err != nil {
+	if err := errors.Join(attach.DetachNetfilter(linksDir(bpfRoot)), os.RemoveAll(filepath.Join(bpfRoot, ownDir))); err != nil {
 		return fmt.Errorf("remove the programs of host policy: %w", err)
 	}
 	return nil
@@ -74,7 +74,7 @@ func (p *Programs) Attach(ctx context.Context, tunnelPort uint16) (changed bool,
 		return false, err
 	}
 	for hook, program := range p.loaded {
-		made, failed := netfilter.Attach(dir, hook, program.Handle(), program.ID())
+		made, failed := attach.AttachNetfilter(dir, hook, program.Handle(), program.ID())
 		changed, err = changed || made, errors.Join(err, failed)
 	}
 	return changed, err

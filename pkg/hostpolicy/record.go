@@ -7,7 +7,7 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 // FileName is the name of the record in the data directory.

@@ -13,12 +13,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/maps/policymap"
 	"github.com/weirnet/weir/pkg/policy"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 const (

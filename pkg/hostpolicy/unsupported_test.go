@@ -6,8 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
 	"github.com/weirnet/weir/pkg/health"
-	"github.com/weirnet/weir/pkg/upkeep"
 )
 
 func TestAPolicyThatTheKernelCannotEnforceIsReportedInEveryMode(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 // FileName is the name of the leases inside Config.StateDir.

@@ -6,8 +6,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/weirnet/weir/pkg/atomicfile"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 // HistoryFileName is the name of the address history inside Config.DataDir.

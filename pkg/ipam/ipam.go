@@ -15,16 +15,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weirnet/weir/pkg/ipam/pool"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
 // Errors to be compared with errors.Is. The errors that wrap them name the pool, the
 // address and the owner.
 var (
-	ErrExhausted    = pool.ErrExhausted
-	ErrInUse        = pool.ErrInUse
-	ErrNotInPool    = pool.ErrNotInPool
 	ErrUnknownPool  = errors.New("unknown pool")
 	ErrUnknownLease = errors.New("no such lease")
 	ErrConflict     = errors.New("the owner has another lease")
@@ -125,9 +121,9 @@ type IPAM struct {
 }
 
 // pair holds the pools of both families; nil: none of that family.
-type pair struct{ v4, v6 *pool.Pool }
+type pair struct{ v4, v6 *Pool }
 
-func (p *pair) of(v6 bool) *pool.Pool {
+func (p *pair) of(v6 bool) *Pool {
 	if v6 {
 		return p.v6
 	}
@@ -176,7 +172,7 @@ func newPair(name string, c PoolConfig, seen map[netip.Prefix]string) (*pair, er
 		prefix  netip.Prefix
 		gateway netip.Addr
 		v6      bool
-		into    **pool.Pool
+		into    **Pool
 	}{{c.V4, c.Gateway4, false, &p.v4}, {c.V6, c.Gateway6, true, &p.v6}} {
 		if !f.prefix.IsValid() {
 			continue
@@ -190,7 +186,7 @@ func newPair(name string, c PoolConfig, seen map[netip.Prefix]string) (*pair, er
 			}
 		}
 		seen[f.prefix] = name
-		made, err := pool.New(name, f.prefix, f.gateway)
+		made, err := NewPool(name, f.prefix, f.gateway)
 		if err != nil {
 			return nil, err
 		}

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirnet/weir/pkg/ipam/pool"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -107,7 +106,7 @@ func (m *IPAM) Exhausted() (prefixes []netip.Prefix) {
 	_, avoid := m.reserved(Request{})
 	avoid = slices.AppendSeq(avoid, maps.Keys(m.others()))
 	for _, name := range slices.Sorted(maps.Keys(m.pools)) {
-		for _, addrs := range []*pool.Pool{m.pools[name].v4, m.pools[name].v6} {
+		for _, addrs := range []*Pool{m.pools[name].v4, m.pools[name].v6} {
 			if addrs == nil {
 				continue
 			}

@@ -6,8 +6,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/weirnet/weir/pkg/fault"
 	"github.com/weirnet/weir/pkg/maps/ipcachemap"
+	"github.com/weirnet/weir/pkg/util/fault"
 )
 
 // step is one call to the kernel: entries to write, or else prefixes to delete.

@@ -4,7 +4,6 @@ import (
 	"net/netip"
 	"strconv"
 
-	"github.com/weirnet/weir/internal/identity/peerkind"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 )
@@ -70,7 +69,7 @@ type Entry struct {
 // outside and forwarded are those of ctmap.Flow.
 func (e Entry) OfClient(a netip.Addr, outside, forwarded bool) Entry {
 	switch {
-	case forwarded && peerkind.IsNode(e.Identity):
+	case forwarded && identity.IsNode(e.Identity):
 		e.Identity, e.PrefixIdentity = WorldOf(a), identity.ForwardedOf(a)
 	case outside && e.Identity == identity.ReservedHost:
 		e.Identity = WorldOf(a)

@@ -9,12 +9,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weirnet/weir/pkg/fault"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/maps/ipcachemap"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/util/fault"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 // realized is the state of a prefix after the work of the worker.

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 // backoff makes the pauses between attempts: from 200 ms to 3 s, so that the agent is back

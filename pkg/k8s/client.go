@@ -18,8 +18,6 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 
-	"github.com/weirnet/weir/internal/kube/failover"
-	"github.com/weirnet/weir/internal/kube/retryafter"
 	"github.com/weirnet/weir/pkg/version"
 )
 
@@ -55,8 +53,8 @@ func (a Access) Config() (cfg *rest.Config, err error) {
 			return nil, fmt.Errorf("kubeconfig: %w; check it with: kubectl --kubeconfig %s get nodes", err, a.Kubeconfig)
 		}
 	}
-	cfg.Wrap(new(retryafter.Pauses).Wrap)
-	if err := failover.Configure(cfg, a.Server); err != nil {
+	cfg.Wrap(new(Pauses).Wrap)
+	if err := ConfigureFailover(cfg, a.Server); err != nil {
 		return nil, err
 	}
 	cfg.Dial = a.Dial
@@ -86,7 +84,7 @@ func NewClient(a Access) (*Client, error) {
 	}
 	cfg.UserAgent = "weir-agent/" + version.String()
 	c, err := ClientFor(cfg)
-	if err == nil && failover.IsList(a.Server) {
+	if err == nil && IsServerList(a.Server) {
 		c.servers = a.Server
 	}
 	return c, err
@@ -148,7 +146,7 @@ func (c *Client) observe(resp *http.Response) {
 	case c.OnRequest == nil:
 	case resp == nil:
 		c.OnRequest(0)
-	case retryafter.WasSent(resp):
+	case WasSent(resp):
 		c.OnRequest(resp.StatusCode)
 	}
 }

@@ -15,7 +15,7 @@
 //
 // # Neighbours
 //
-// internal/ingest takes the changes, and is the only writer of tables and policies.
+// pkg/source/ingest takes the changes, and is the only writer of tables and policies.
 // Warnings go to pkg/health.
 //
 // # Rules
@@ -43,11 +43,48 @@
 // # After a restart
 //
 // DATA-DIR/api-server has the identity of the store, the deadlines of held policies, and the
-// pod prefixes. The policies themselves are stored by internal/ingest.
+// pod prefixes. The policies themselves are stored by pkg/source/ingest.
 // That also keeps a snapshot of all objects, from which an agent starts while the server is away.
 //
 // # Try it
 //
 //	go test ./pkg/k8s ./operator
 //	weir source list
+//
+// # JOIN internal/kube/failover
+//
+// Package failover lets a client of the Kubernetes API use several servers. It works below the client, on single
+// requests, so client-go and Weir's own watches both get it, and each server's certificate needs only its own name.
+//
+// After Configure, a client sends all requests to one server, and moves on to the next when that one fails.
+//
+// # Neighbours
+//
+// pkg/k8s and the operator put it into their rest.Config.
+//
+// # Rules
+//
+//   - The first server is chosen at random, which spreads the nodes of a cluster.
+//   - A request is repeated only if it got no connection, because a server may have carried out any other.
+//   - A server also counts as failed if it answers with a status of 500 or more and its /readyz fails, as on a server without etcd.
+//   - Leaving a server ends the requests that it still has. Its watches would otherwise stay silent for minutes.
+//
+// # JOIN internal/kube/retryafter
+//
+// Package retryafter makes a client of the Kubernetes API obey an overloaded server. It works below the client, on
+// single requests, so no loop that repeats a request needs a pause of its own for that.
+//
+// After the status 429, or after Retry-After with a status of 500 or more, the transport itself answers further
+// requests of that method for that resource, until the pause is over. It does not delay them, because a new pod or a
+// leader must not wait for a request that will not be sent.
+//
+// # Neighbours
+//
+// pkg/k8s and the operator put it into their rest.Config, below pkg/k8s. So each server has its own pauses.
+//
+// # Rules
+//
+//   - A pause is as long as the server asks, but at most a minute. A random part keeps the nodes apart.
+//   - While the server goes on refusing writes, their pauses double up to 30 s. Readers have their own backoff.
+//   - Watches and Leases always pass. Their users obey the header, and a longer pause would cost the leader its Lease.
 package k8s

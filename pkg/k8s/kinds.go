@@ -9,11 +9,11 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/weirnet/weir/internal/egress"
-	table "github.com/weirnet/weir/internal/ingest/kinds"
-	"github.com/weirnet/weir/internal/learning"
-	"github.com/weirnet/weir/internal/mesh/servicemark"
-	"github.com/weirnet/weir/internal/objects"
+	"github.com/weirnet/weir/pkg/egress"
+	"github.com/weirnet/weir/pkg/mesh/servicemark"
+	"github.com/weirnet/weir/pkg/policy/learning"
+	table "github.com/weirnet/weir/pkg/source/kinds"
+	"github.com/weirnet/weir/pkg/source/objects"
 	"github.com/weirnet/weir/pkg/workload"
 )
 

@@ -8,9 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	table "github.com/weirnet/weir/internal/ingest/kinds"
-	"github.com/weirnet/weir/internal/objects"
 	dialects "github.com/weirnet/weir/pkg/policy/k8s"
+	table "github.com/weirnet/weir/pkg/source/kinds"
+	"github.com/weirnet/weir/pkg/source/objects"
 )
 
 func trimmed(t *testing.T, name, object string) string {

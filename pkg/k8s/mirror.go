@@ -13,11 +13,11 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/util/resourceversion"
 
-	table "github.com/weirnet/weir/internal/ingest/kinds"
-	"github.com/weirnet/weir/internal/objects"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/wait"
+	table "github.com/weirnet/weir/pkg/source/kinds"
+	"github.com/weirnet/weir/pkg/source/objects"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 // How long objects stay in force that are missing in a list.
@@ -318,7 +318,7 @@ func (r *reflection) replace(l listing) {
 		if _, listed := l.objects[key]; listed {
 			continue
 		}
-		if r.isPolicy() { // pkg/filesource has its text
+		if r.isPolicy() { // pkg/source/filesource has its text
 			text = source.Held
 		}
 		if until, held := r.Missing[key]; held {

@@ -15,7 +15,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sync/errgroup"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/weirnet/weir/internal/mesh/meshapi"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
+	"github.com/weirnet/weir/pkg/mesh/meshapi"
 )
 
 // isPeerSign reports whether a slice is the one that the operator keeps for each WeirPeer.

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/client-go/rest"
 
-	"github.com/weirnet/weir/internal/mesh/meshapi"
+	"github.com/weirnet/weir/pkg/mesh/meshapi"
 )
 
 func TestOnlyAWholeDiscoveryEndsTheKnownPeers(t *testing.T) {

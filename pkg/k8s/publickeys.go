@@ -7,7 +7,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/weirnet/weir/internal/encryption"
+	"github.com/weirnet/weir/pkg/encryption"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
 )
 
@@ -19,7 +19,7 @@ func (c *Client) KeyExchange(node string) encryption.Exchange {
 	return annotationExchange{c, node, keyAnnotation}
 }
 
-// ModeExchange is the same for the records of internal/chained/masquerade.
+// ModeExchange is the same for the records of pkg/chained/connections.
 func (c *Client) ModeExchange(node string) encryption.Exchange {
 	return annotationExchange{c, node, "weir.dev/masquerading"}
 }

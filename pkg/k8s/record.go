@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/weirnet/weir/pkg/atomicfile"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 // Dir is the folder of this package in the agent's data directory.

@@ -16,8 +16,8 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/cache"
 
-	table "github.com/weirnet/weir/internal/ingest/kinds"
-	"github.com/weirnet/weir/internal/objects"
+	table "github.com/weirnet/weir/pkg/source/kinds"
+	"github.com/weirnet/weir/pkg/source/objects"
 )
 
 // item is an object as the reflector holds it. It is converted on arrival, because a list of whole

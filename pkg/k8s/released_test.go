@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"testing"
 
-	"github.com/weirnet/weir/internal/stored/formats"
+	"github.com/weirnet/weir/pkg/testutils/formats"
 )
 
 func TestReleasedRecordsOpenWhole(t *testing.T) {

@@ -17,10 +17,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	table "github.com/weirnet/weir/internal/ingest/kinds"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/wait"
+	table "github.com/weirnet/weir/pkg/source/kinds"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 const (

@@ -18,8 +18,8 @@ import (
 
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
-	"github.com/weirnet/weir/pkg/store"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/sharing/store"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 var errNotListed = errors.New("its identities and endpoints were not read yet")

@@ -14,8 +14,8 @@ import (
 
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
-	"github.com/weirnet/weir/pkg/store"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/sharing/store"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 func toEntry(e store.Endpoint) v1alpha1.Endpoint {

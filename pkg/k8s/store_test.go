@@ -12,7 +12,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
-	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/sharing/store"
 )
 
 func TestASliceThatWentBackCountsOnlyIfItsNodeLeavesIt(t *testing.T) {

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	table "github.com/weirnet/weir/internal/ingest/kinds"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/spell"
+	table "github.com/weirnet/weir/pkg/source/kinds"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // Codes of the warnings.

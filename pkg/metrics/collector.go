@@ -3,15 +3,15 @@ package metrics
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/weirnet/weir/internal/backupmap"
-	"github.com/weirnet/weir/internal/encryption"
-	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/encryption"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
+	"github.com/weirnet/weir/pkg/flow/drop"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/ipam"
+	"github.com/weirnet/weir/pkg/maps/backupmap"
 	"github.com/weirnet/weir/pkg/maps/metricsmap"
-	"github.com/weirnet/weir/pkg/nodehealth"
+	"github.com/weirnet/weir/pkg/node/cluster"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/sharing"
 	"github.com/weirnet/weir/pkg/version"
@@ -64,7 +64,7 @@ type Sources struct {
 	Repairs        func() map[string]uint64 // by the kind of object
 	MissedServices func() uint64            // may be nil
 	Store          func() sharing.Status    // nil: there is no shared store
-	Probes         func() []nodehealth.Probe
+	Probes         func() []cluster.Probe
 	Backups        func() backupmap.Usage
 	Encryption     func() *encryption.Status
 	OpenDenials    func() map[string]int // by the namespace of the client

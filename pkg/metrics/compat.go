@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 
-	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/flow/drop"
 )
 
 // relabel changes the labels of a series.

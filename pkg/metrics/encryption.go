@@ -3,8 +3,8 @@ package metrics
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/weirnet/weir/internal/encryption"
-	"github.com/weirnet/weir/internal/pathstate"
+	"github.com/weirnet/weir/pkg/encryption"
+	"github.com/weirnet/weir/pkg/types"
 )
 
 var (
@@ -19,11 +19,11 @@ func (c collector) encryption(to chan<- prometheus.Metric) {
 		s = c.from.Encryption()
 	}
 
-	counts := map[pathstate.State]int{}
+	counts := map[types.PathState]int{}
 	for _, p := range s.Peers {
 		counts[p.State]++
 	}
-	for _, state := range pathstate.All() {
+	for _, state := range types.PathStates() {
 		gauge(to, encryptionPaths, counts[state], state.String())
 	}
 

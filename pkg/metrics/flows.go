@@ -12,9 +12,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/weirnet/weir/internal/mesh/podname"
 	"github.com/weirnet/weir/pkg/flow"
-	"github.com/weirnet/weir/pkg/hubble/ring"
+	"github.com/weirnet/weir/pkg/flow/ring"
+	"github.com/weirnet/weir/pkg/mesh"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 )
 
@@ -107,7 +107,7 @@ func (m *Flows) contextOf(f *flow.Flow) (values, pods []string) {
 	for _, i := range m.context {
 		values = append(values, name(all[i]))
 		// Nothing tells when a peer's pod is gone, so its series stay until room is needed.
-		if all[i] != "" && strings.HasSuffix(contextLabels[i], "_pod") && podname.Peer(all[i]) == "" {
+		if all[i] != "" && strings.HasSuffix(contextLabels[i], "_pod") && mesh.PeerOf(all[i]) == "" {
 			pods = append(pods, all[i])
 		}
 	}

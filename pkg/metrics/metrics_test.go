@@ -21,18 +21,18 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/backupmap"
-	"github.com/weirnet/weir/internal/encryption"
-	"github.com/weirnet/weir/internal/pathstate"
-	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/encryption"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
+	"github.com/weirnet/weir/pkg/flow/drop"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/ipam"
+	"github.com/weirnet/weir/pkg/maps/backupmap"
 	"github.com/weirnet/weir/pkg/maps/metricsmap"
-	"github.com/weirnet/weir/pkg/nodehealth"
+	"github.com/weirnet/weir/pkg/node/cluster"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/sharing"
+	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/version"
 )
 
@@ -65,7 +65,7 @@ func (f fake) sources() Sources {
 	for _, n := range []string{"1", "2"} {
 		w.Set(health.Warning{Code: "audit", Subject: "endpoint " + n, Breaks: health.BreaksEnforcement})
 	}
-	probes := func() []nodehealth.Probe { return []nodehealth.Probe{{Path: nodehealth.ToPods, Result: nodehealth.OK}} }
+	probes := func() []cluster.Probe { return []cluster.Probe{{Path: cluster.ToPods, Result: cluster.OK}} }
 	return Sources{Probes: probes, Packets: f, Connections: f, Endpoints: f, Policies: f, Identities: f, Prefixes: f, Warnings: w,
 		ConntrackSize: 100, IPCacheSize: 22, Exported: func() (uint64, uint64) { return 8, 1 }, UnknownEnds: func() (uint64, uint64) { return 6, 2 },
 		Store: func() sharing.Status {
@@ -73,7 +73,7 @@ func (f fake) sources() Sources {
 		},
 		Backups: func() backupmap.Usage { return backupmap.Usage{Fill: 0.25, Unprotected: 7, Lost: 2} },
 		Encryption: func() *encryption.Status {
-			return &encryption.Status{Generation: 5, Rotating: true, Peers: []encryption.Peer{{State: pathstate.Encrypted}, {State: pathstate.Encrypted}, {State: pathstate.Closed}}}
+			return &encryption.Status{Generation: 5, Rotating: true, Peers: []encryption.Peer{{State: types.PathEncrypted}, {State: types.PathEncrypted}, {State: types.PathClosed}}}
 		},
 		OpenDenials:    func() map[string]int { return map[string]int{"shop": 4} },
 		MissedServices: func() uint64 { return 2 },

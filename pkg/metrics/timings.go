@@ -6,7 +6,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/weirnet/weir/internal/proxy/limits"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 	"github.com/weirnet/weir/pkg/proxy/wire"
@@ -41,7 +40,7 @@ func NewTimings() *Timings {
 	}
 	t.builds.WithLabelValues("success")
 	t.builds.WithLabelValues("fail")
-	for limit := range limits.All { // or a rate would miss the first event
+	for limit := range wire.Limits { // or a rate would miss the first event
 		t.problems.WithLabelValues(string(limit))
 	}
 	return t

@@ -10,8 +10,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 
-	"github.com/weirnet/weir/internal/linux/nldump"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/datapath/nldump"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 // kernelAddresses reads the addresses of one network namespace.

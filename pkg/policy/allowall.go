@@ -3,7 +3,7 @@ package policy
 import (
 	"slices"
 
-	"github.com/weirnet/weir/internal/allowall"
+	"github.com/weirnet/weir/pkg/policy/allowall"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 

@@ -3,7 +3,7 @@ package policy
 import (
 	"slices"
 
-	"github.com/weirnet/weir/internal/otherengine"
+	"github.com/weirnet/weir/pkg/policy/otherengine"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 

@@ -6,11 +6,11 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/weirnet/weir/internal/otherengine"
-	"github.com/weirnet/weir/internal/service/standin"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/policy/otherengine"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/service/standin"
 )
 
 // Subject is a pod whose policy is resolved. Pods with the same identity, named ports and

@@ -8,7 +8,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/proxy/wire"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 // RefreshTrust has the proxy's DNS servers judged again. It does not block.

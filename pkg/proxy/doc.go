@@ -11,7 +11,7 @@
 // # Neighbours
 //
 // pkg/endpoint/regenerator calls Prepare at the station redirect. Sets come from
-// pkg/policy/repository, names from pkg/fqdn. pkg/proxy/wire has the messages.
+// pkg/policy/repository, names from pkg/proxy/fqdn. pkg/proxy/wire has the messages.
 //
 // # Rules
 //
@@ -28,4 +28,50 @@
 //
 //	go test ./pkg/proxy
 //	make build && go test ./test/l7
+//
+// # JOIN internal/proxy/dnstrust
+//
+// Package dnstrust decides whose DNS answers count for which pod.
+//
+// The proxy knows only the rules of a query in progress. So it lists the servers whose answers
+// it holds, and the Judge compares each with the policy of each pod. A server that is a pod is
+// judged by the labels that it had when it answered, so its answers outlive it.
+//
+// # Neighbours
+//
+// pkg/proxy carries the list and the verdicts. proxy/podnames applies them in the proxy.
+//
+// # Rules
+//
+//   - A pod keeps its own answers while a rule lets it reach their server. This holds for every
+//     server that mayTeach of proxy/dns accepts.
+//   - It gets the answers to other pods only if no other tenant can have chosen the server: its
+//     rule names that server for DNS, or the server is the cluster's. A peer's server never is.
+//
+// # After a restart
+//
+// There is no verdict before Start, and none for a pod before its first build.
+//
+// # JOIN pkg/datapath/proxynet
+//
+// Package proxynet makes the network namespace of the proxy and connects it to the node.
+//
+// # What
+//
+// One veth leads into the namespace. Every packet that enters by it is local there, and a
+// program gives it to a listener. All that the proxy sends leaves by the same veth.
+//
+// # Neighbours
+//
+// pkg/proxy calls it with the programs of loader.Proxy.
+//
+// # Rules
+//
+// The node is the network namespace of the calling thread. The veth comes up only after its
+// program is attached. Ensure may be repeated, and repairs a deleted veth.
+//
+// # After a restart
+//
+// A bind mount keeps the namespace, a pin keeps the program inside it. If the mount is gone,
+// everything is made anew.
 package proxy

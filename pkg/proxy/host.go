@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/weirnet/weir/internal/podnamesmap"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/datapath/orchestrator"
@@ -13,6 +12,7 @@ import (
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
 	"github.com/weirnet/weir/pkg/maps/namesmap"
+	"github.com/weirnet/weir/pkg/maps/podnamesmap"
 )
 
 // Host is the proxy's place on this node: its process, its network and its programs.

@@ -14,11 +14,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/proxy/limits"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/proxy/wire"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 // fake is the host, the proxy and the names of a Manager. The tests run on a virtual clock.
@@ -283,7 +282,7 @@ func TestEachLimitIsShownOnceWhateverTheReleaseOfTheProxy(t *testing.T) {
 		sent, counted counts
 		warning       string
 	}{
-		"former": {counts{wire.Overloaded: 2, limits.Queries: 2}, counts{limits.Queries: 2},
+		"former": {counts{wire.Overloaded: 2, wire.LimitQueries: 2}, counts{wire.LimitQueries: 2},
 			"DNS queries were dropped because too many were in progress (2 since the proxy started)"},
 		"newer": {counts{"limit-x": 3}, counts{"limit-x": 3}, `the proxy has reached "limit-x" (3 since the proxy started)`},
 	} {

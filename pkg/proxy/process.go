@@ -16,7 +16,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/pkg/bpf"
-	"github.com/weirnet/weir/pkg/datapath/proxynet"
 )
 
 // External as Process.Binary means that somebody else runs the proxy.
@@ -41,8 +40,8 @@ type Process struct {
 func (p *Process) socket() string  { return filepath.Join(p.RunDir, "proxy.sock") }
 func (p *Process) logFile() string { return filepath.Join(p.RunDir, "proxy.log") }
 
-func (p *Process) net() proxynet.Net {
-	return proxynet.Net{Path: filepath.Join(p.RunDir, "proxy.netns"), Pin: filepath.Join(p.Root.Path, "proxy_listener")}
+func (p *Process) net() Net {
+	return Net{Path: filepath.Join(p.RunDir, "proxy.netns"), Pin: filepath.Join(p.Root.Path, "proxy_listener")}
 }
 
 // Connect connects to the proxy. If none answers and start is set, it starts one or waits for
@@ -197,7 +196,7 @@ func (p *Process) List() (things []string) {
 		things = append(things, fmt.Sprintf("process %d (%s)", pid, program))
 	}
 	if p.net().Exists() {
-		things = append(things, fmt.Sprintf("link %s and the network namespace %s", proxynet.Device, p.net().Path))
+		things = append(things, fmt.Sprintf("link %s and the network namespace %s", Device, p.net().Path))
 	}
 	return things
 }

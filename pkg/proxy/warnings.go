@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirnet/weir/internal/proxy/limits"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/proxy/wire"
 )
@@ -58,13 +57,13 @@ func warningOf(problem wire.Problem, count uint64) (health.Warning, bool) {
 	says := problemTexts[problem]
 	w := health.Warning{Code: CodeProblem, Subject: string(problem), Breaks: problemBreaks[problem], Text: says.text, Next: says.next}
 
-	switch limit, known := limits.All[problem]; {
+	switch limit, known := wire.Limits[problem]; {
 	case known:
 		w.Text, w.Next = limit.Effect, limit.Next
 		if limit.Shared {
 			w.Breaks = health.BreaksPods
 		}
-	case strings.HasPrefix(string(problem), limits.Prefix): // of a newer proxy
+	case strings.HasPrefix(string(problem), wire.LimitPrefix): // of a newer proxy
 		w.Text = fmt.Sprintf("the proxy has reached %q", problem)
 		w.Next = "see https://weirnet.github.io/weir/l7/#limits"
 	case says.text == "":

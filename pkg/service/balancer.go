@@ -11,12 +11,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/health"
-	"github.com/weirnet/weir/pkg/loadbalancer"
 	"github.com/weirnet/weir/pkg/maps/lbmap"
-	"github.com/weirnet/weir/pkg/upkeep"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/service/loadbalancer"
+	"github.com/weirnet/weir/pkg/util/wait"
 	"github.com/weirnet/weir/pkg/workload"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
@@ -299,7 +299,7 @@ func changesExposure(c loadbalancer.Change) bool {
 	return !reflect.DeepEqual(old.Health, now.Health) || !slices.Equal(old.Routed, now.Routed)
 }
 
-// Repair reverts the changes of other programs; it is a step of pkg/upkeep.
+// Repair reverts the changes of other programs; it is a step of pkg/datapath/upkeep.
 func (b *Balancer) Repair(_ context.Context, _ upkeep.Scope, r *upkeep.Result) (err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

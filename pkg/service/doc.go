@@ -13,7 +13,7 @@
 //
 // # Neighbours
 //
-// It reads pkg/workload/tables and the endpoints of this node. pkg/loadbalancer makes the
+// It reads pkg/workload/tables and the endpoints of this node. pkg/service/loadbalancer makes the
 // plan, and pkg/maps/lbmap takes it.
 //
 // # Rules
@@ -33,4 +33,29 @@
 //
 //	go test ./pkg/service
 //	weir service list
+//
+// # JOIN internal/service/kubeservice
+//
+// Package kubeservice has the load balancer's own requests to a Kubernetes API server.
+//
+// PollCIDRs reads the ServiceCIDRs. A Recorder shows refusals and notices as Events of their Services.
+//
+// # Neighbours
+//
+// pkg/service/cell connects both to the balancer, and to pkg/k8s, which sends the requests.
+//
+// # Rules
+//
+// No Service of the server depends on these requests, so a failure is only logged. All nodes
+// give an Event the same name, so the server keeps it once.
+//
+// # JOIN internal/service/udpredirect
+//
+// Package udpredirect leads the node's connected UDP sockets to another backend when theirs is gone.
+//
+// The socket hooks choose a backend in connect, and no hook sees the later datagrams of such a
+// socket. Disconnecting it would cut a process that never connects again, as most clients of
+// statsd and syslog. So each of these few sockets gets an nftables rule, which translates the former
+// backend to a present one, or refuses the datagram. The table, weir_sockets, exists only while it has
+// rules, and they stay while the agent is down.
 package service

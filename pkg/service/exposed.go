@@ -1,8 +1,8 @@
 package service
 
 import (
-	"github.com/weirnet/weir/pkg/loadbalancer"
 	"github.com/weirnet/weir/pkg/maps/lbmap"
+	"github.com/weirnet/weir/pkg/service/loadbalancer"
 )
 
 // entriesForPods returns all that a Service has in the maps of pods. Source ranges come before their

@@ -14,21 +14,20 @@ import (
 	"time"
 
 	bpfsources "github.com/weirnet/weir/bpf"
-	"github.com/weirnet/weir/internal/backupmap"
-	"github.com/weirnet/weir/internal/encryption/wireguard"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/attach"
-	"github.com/weirnet/weir/pkg/datapath/device"
 	"github.com/weirnet/weir/pkg/datapath/link"
 	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/datapath/route"
 	"github.com/weirnet/weir/pkg/datapath/ruleset"
 	"github.com/weirnet/weir/pkg/datapath/tunnel"
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
+	"github.com/weirnet/weir/pkg/encryption/wireguard"
 	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/maps/backupmap"
 	"github.com/weirnet/weir/pkg/maps/lbmap"
-	"github.com/weirnet/weir/pkg/upkeep"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/util/wait"
 	"github.com/weirnet/weir/pkg/workload"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
@@ -139,11 +138,11 @@ func (p *NodePorts) ensure(ctx context.Context, r *upkeep.Result) error {
 	if err := p.load(ctx); err != nil {
 		return err
 	}
-	addresses, err := device.Addresses()
+	addresses, err := link.Addresses()
 	if err != nil {
 		return err
 	}
-	loopback, err := device.LoopbackAddresses()
+	loopback, err := link.LoopbackAddresses()
 	if err != nil {
 		return err
 	}
@@ -175,7 +174,7 @@ func (p *NodePorts) ensure(ctx context.Context, r *upkeep.Result) error {
 }
 
 // followRules lets the administrator's routing rules steer the answers of load balancers and external IPs.
-func (p *NodePorts) followRules(addresses []device.Address, loopback []netip.Addr) error {
+func (p *NodePorts) followRules(addresses []link.Address, loopback []netip.Addr) error {
 	sources, err := route.RuledSources()
 	if err != nil {
 		return err
@@ -208,7 +207,7 @@ func (p *NodePorts) attachL3(ctx context.Context, devices []int) (changed []int,
 
 // ownAddress returns the first address of a family that the Node object has too, or else the first
 // that is not on the loopback device.
-func (p *NodePorts) ownAddress(addresses []device.Address, loopback []netip.Addr, ipv4 bool) (first netip.Addr) {
+func (p *NodePorts) ownAddress(addresses []link.Address, loopback []netip.Addr, ipv4 bool) (first netip.Addr) {
 	t := p.cfg.Tables
 	object, _, known := t.Nodes.Get(t.DB.ReadTxn(), tables.NodeByName.Query(p.cfg.Node))
 	for _, a := range addresses {
@@ -252,8 +251,8 @@ func (p *NodePorts) load(ctx context.Context) (err error) {
 
 // outerDevices returns the indexes of the devices that have an address or a default route, and of
 // the BareDevices. The tunnel counts as Ethernet.
-func (p *NodePorts) outerDevices(addresses []device.Address) (ethernet, l3 []int, _ error) {
-	add := func(d device.Device) {
+func (p *NodePorts) outerDevices(addresses []link.Address) (ethernet, l3 []int, _ error) {
+	add := func(d link.Device) {
 		switch {
 		case strings.HasPrefix(d.Name, link.HostPrefix), strings.HasPrefix(d.Name, wireguard.NamePrefix):
 		case d.Ethernet || d.Name == tunnel.Name:
@@ -275,7 +274,7 @@ func (p *NodePorts) outerDevices(addresses []device.Address) (ethernet, l3 []int
 		names = append(names, r.Link)
 	}
 	for _, name := range names {
-		if d, ok := device.Find(name); ok {
+		if d, ok := link.FindDevice(name); ok {
 			add(d)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/weirnet/weir/pkg/loadbalancer"
+	"github.com/weirnet/weir/pkg/service/loadbalancer"
 	"github.com/weirnet/weir/pkg/workload"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/pkg/health"
-	"github.com/weirnet/weir/pkg/loadbalancer"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/pkg/service/loadbalancer"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 const (

@@ -11,14 +11,13 @@ import (
 	"time"
 
 	bpfsources "github.com/weirnet/weir/bpf"
-	"github.com/weirnet/weir/internal/service/udpredirect"
 	"github.com/weirnet/weir/pkg/bpf"
-	"github.com/weirnet/weir/pkg/datapath/cgroup"
+	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/loader"
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/maps/lbmap"
-	"github.com/weirnet/weir/pkg/upkeep"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 const (
@@ -30,7 +29,7 @@ const (
 // Sockets configures the hooks that balance Services for the node's own processes.
 type Sockets struct {
 	Enabled         bool
-	Cgroup          string // see cgroup.Find
+	Cgroup          string // see attach.FindCgroup
 	Root            bpf.Root
 	StateDir, Clang string        // as in loader.Config
 	Gateways        [2]netip.Addr // the node's addresses in the pools of its pods; not valid: it lacks the family
@@ -53,13 +52,13 @@ func (s Sockets) Run(ctx context.Context, services *lbmap.Maps, keeper *upkeep.K
 		}
 	}
 	if !s.Enabled {
-		tell("hooks", "the socket hooks of a former agent are still attached", "rm -r "+s.Root.Path, errors.Join(os.RemoveAll(s.Root.Path), udpredirect.Remove(ctx)))
+		tell("hooks", "the socket hooks of a former agent are still attached", "rm -r "+s.Root.Path, errors.Join(os.RemoveAll(s.Root.Path), RemoveUDPRedirects(ctx)))
 		return
 	}
 	const effect = "processes of this node may not reach cluster IPs"
 	for again := true; again; again = wait.Sleep(ctx, resync) {
 		err := s.withPrograms(ctx, services, log, func(maps *lbmap.Sockets, programs map[string]loader.Program) {
-			attached, redirects := map[string]bool{}, udpredirect.Table{}
+			attached, redirects := map[string]bool{}, UDPRedirects{}
 			for again := true; again; again = wait.Sleep(ctx, socketCheck) {
 				tell("hooks", effect, "set --cgroup-root to the root of the host's cgroup v2 hierarchy", s.attach(programs, attached, keeper))
 				stranded, err := maps.Stranded()
@@ -68,7 +67,7 @@ func (s Sockets) Run(ctx context.Context, services *lbmap.Maps, keeper *upkeep.K
 				}
 				if err != nil && ctx.Err() == nil && len(stranded) > 0 {
 					log.Warn("Cannot lead UDP sockets to another backend, so they are disconnected", "error", err)
-					err = cgroup.AbortUDP(stranded)
+					err = attach.AbortUDP(stranded)
 				}
 				tell("sockets", "UDP sockets of this node still send to removed backends", "restart their processes, which ss -unp lists", err)
 			}
@@ -80,7 +79,7 @@ func (s Sockets) Run(ctx context.Context, services *lbmap.Maps, keeper *upkeep.K
 // withPrograms loads the programs and calls use. They have a loader of their own, so that all
 // their pins are in one directory.
 func (s Sockets) withPrograms(ctx context.Context, services *lbmap.Maps, log *slog.Logger, use func(*lbmap.Sockets, map[string]loader.Program)) error {
-	netns, err := cgroup.NetnsCookie()
+	netns, err := attach.NetnsCookie()
 	if err != nil {
 		return err
 	}
@@ -117,7 +116,7 @@ func (s Sockets) withPrograms(ctx context.Context, services *lbmap.Maps, log *sl
 
 // attach adds each hook to attached. If one of these needs a change later, the keeper is told.
 func (s Sockets) attach(programs map[string]loader.Program, attached map[string]bool, keeper *upkeep.Keeper) error {
-	group, err := cgroup.Find(s.Cgroup)
+	group, err := attach.FindCgroup(s.Cgroup)
 	if err != nil {
 		return err
 	}

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/pkg/health"
-	"github.com/weirnet/weir/pkg/loadbalancer"
+	"github.com/weirnet/weir/pkg/service/loadbalancer"
 )
 
 const (

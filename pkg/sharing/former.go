@@ -7,10 +7,10 @@ import (
 	"net/netip"
 	"strings"
 
-	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/ipcache"
-	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/sharing/store"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 // formerOwner begins the owner in the ipcache of an address that only the last agent knew. No

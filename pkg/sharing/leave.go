@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/health"
-	"github.com/weirnet/weir/pkg/store"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/sharing/store"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 // UsedDir is below the data directory. It has an empty folder for each kind of store that may

@@ -8,12 +8,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirnet/weir/internal/mesh/podname"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/ipcache"
-	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/mesh"
+	"github.com/weirnet/weir/pkg/sharing/store"
 	"github.com/weirnet/weir/pkg/types"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/util/wait"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -218,7 +218,7 @@ func (s *Sharing) pod(resource string) *workload.Pod {
 	if p.Namespace, p.Name, _ = strings.Cut(r.pod(), "/"); p.Name == "" {
 		p.Namespace, p.Name = p.Node, r.addrs[0].String() // a container without a pod's name
 	} else if r.ofPeer() { // a namesake is another pod
-		p.Name += "@" + podname.Peer(p.Node)
+		p.Name += "@" + mesh.PeerOf(p.Node)
 	}
 	if object, _, ok := s.cfg.Tables.Pod(s.cfg.Tables.DB.ReadTxn(), p.Namespace, p.Name); ok {
 		p.Workload, p.Labels = object.Workload, object.Labels
@@ -262,7 +262,7 @@ func (p places) allow(node string, a netip.Addr) bool {
 	return !p.strict && !p.bound[family{node, a.Is4()}]
 }
 
-// anyNode owns a prefix that several Node objects have. pkg/cluster warns of it.
+// anyNode owns a prefix that several Node objects have. pkg/node/cluster warns of it.
 const anyNode = "*"
 
 // readNodes checks all endpoints again if the nodes' addresses or prefixes have changed. The

@@ -6,7 +6,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
-	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/sharing/store"
 )
 
 // numbers is the mirror of the store's identities. The cache reads it under its own lock.

@@ -11,10 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/endpoint/plan"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 	"github.com/weirnet/weir/pkg/identity"
-	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/sharing/store"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -33,7 +32,7 @@ func startingRow(i int, app string) *endpoint.Row {
 
 func runningRow(i int, app string) *endpoint.Row {
 	row := startingRow(i, app)
-	row.State, row.Layout = regeneration.StateReady, &plan.Layout{}
+	row.State, row.Layout = regeneration.StateReady, &regeneration.Layout{}
 	return row
 }
 

@@ -4,14 +4,14 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/weirnet/weir/internal/mesh/podname"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/mesh"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
 // ofPeer reports whether the endpoint is the copy of a pod in another cluster.
 func (r *remote) ofPeer() bool {
-	return podname.Peer(r.node.Value()) != ""
+	return mesh.PeerOf(r.node.Value()) != ""
 }
 
 // addPeers keeps the nodes of this cluster from giving out the addresses of peers.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
-	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/sharing/store"
 	"github.com/weirnet/weir/pkg/workload"
 )
 

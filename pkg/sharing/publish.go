@@ -10,12 +10,12 @@ import (
 	"slices"
 	"time"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/fault"
 	"github.com/weirnet/weir/pkg/identity"
-	"github.com/weirnet/weir/pkg/store"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/sharing/store"
+	"github.com/weirnet/weir/pkg/util/fault"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 // publish writes the endpoints of the rows if they have changed.

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/sharing/store"
 	"github.com/weirnet/weir/pkg/workload"
 )
 

@@ -4,10 +4,10 @@ import (
 	"encoding/json"
 	"net/netip"
 
-	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
-	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/sharing/store"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 // publishedFile is the content of Config.PublishedFile.

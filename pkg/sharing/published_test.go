@@ -11,7 +11,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/identity/cache"
-	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/sharing/store"
 )
 
 func TestAnAgentWithoutItsStoreKnowsWhatTheLastOnePublished(t *testing.T) {

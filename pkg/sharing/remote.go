@@ -5,7 +5,7 @@ import (
 	"slices"
 	"unique"
 
-	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/sharing/store"
 )
 
 // remote is an endpoint of another node. There may be 100,000, so it shares what other endpoints

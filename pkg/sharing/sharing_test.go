@@ -16,17 +16,16 @@ import (
 	"github.com/cilium/statedb"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/endpoint/plan"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/labels"
-	"github.com/weirnet/weir/pkg/store"
-	"github.com/weirnet/weir/pkg/store/storetest"
+	"github.com/weirnet/weir/pkg/sharing/store"
+	"github.com/weirnet/weir/pkg/sharing/store/storetest"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 	"github.com/weirnet/weir/pkg/workload"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
@@ -132,7 +131,7 @@ func (n *node) at(i byte) (apps []string) {
 // label gives this node one pod of an application; empty: no pod.
 func (n *node) label(app string) {
 	row := &endpoint.Row{State: regeneration.StateReady}
-	row.IPv4, row.Labels, row.Layout = netip.MustParseAddr("10.9.0.1"), set(app), &plan.Layout{}
+	row.IPv4, row.Labels, row.Layout = netip.MustParseAddr("10.9.0.1"), set(app), &regeneration.Layout{}
 	n.guard.Lock()
 	if n.rows = nil; app != "" {
 		n.rows = append(n.rows, row)
@@ -505,7 +504,7 @@ func TestANewPodStartsAlthoughTheStoreTakesNoWrite(t *testing.T) {
 		require.Contains(t, n.cfg.Warnings.List()[0].Next, "admission webhook")
 
 		startAt := func(address string) error {
-			row.IPv4, row.Layout = netip.MustParseAddr(address), &plan.Layout{}
+			row.IPv4, row.Layout = netip.MustParseAddr(address), &regeneration.Layout{}
 			return n.AwaitPublished(t.Context(), func() *endpoint.Row { return &row })
 		}
 		require.ErrorContains(t, startAt("10.9.0.1"), "still has other labels")

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/pkg/health"
-	"github.com/weirnet/weir/pkg/spell"
-	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/sharing/store"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // Codes of warnings.

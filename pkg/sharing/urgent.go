@@ -7,7 +7,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/labels"
-	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/sharing/store"
 )
 
 // urgentSet is a set of this node without a number, for whose address the store has had other labels.

@@ -4,7 +4,7 @@
 // # What
 //
 // The state of a folder and of its files, and the problems that a person must correct.
-// Kind carries the objects of an API server from pkg/k8s to pkg/filesource.
+// Kind carries the objects of an API server from pkg/k8s to pkg/source/filesource.
 //
 // # Neighbours
 //
@@ -20,5 +20,5 @@
 //
 // # Try it
 //
-//	go test ./pkg/filesource
+//	go test ./pkg/source/filesource
 package source

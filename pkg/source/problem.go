@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/weirnet/weir/internal/diagnosis"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/pkg/util/diagnosis"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // Problem is a mistake that a person must correct.

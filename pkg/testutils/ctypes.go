@@ -13,7 +13,7 @@ import (
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/btf"
 
-	"github.com/weirnet/weir/internal/testmode"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 )
 
 const clang = "clang-19"

@@ -16,4 +16,18 @@
 // # Try it
 //
 //	go test ./pkg/types
+//
+// # JOIN internal/pathstate
+//
+// Package pathstate says whether the way to another machine is encrypted.
+//
+// One small type, which flows and explanations carry.
+//
+// # Neighbours
+//
+// pkg/encryption finds the state of each path.
+//
+// # Rules
+//
+// The names are part of the API and of the metrics.
 package types

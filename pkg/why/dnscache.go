@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirnet/weir/internal/service/standin"
-	"github.com/weirnet/weir/internal/service/standin/follower"
 	"github.com/weirnet/weir/pkg/policy/explain"
+	"github.com/weirnet/weir/pkg/policy/target"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/target"
+	"github.com/weirnet/weir/pkg/service/standin"
+	"github.com/weirnet/weir/pkg/service/standin/follower"
 )
 
 // followDNSCache revises the answers about local pods and the cluster's DNS Service, if this node has a cache.

@@ -18,7 +18,7 @@
 // The answer is the same as that of the data plane, because it uses the same resolver and
 // the same identities. A pod that uses the network of its node is treated as the node.
 // If another node enforces the policy of an end, its verdict is predicted from this node's copy of
-// pods and policies, or left "unknown". cli/internal/bothends asks that node instead.
+// pods and policies, or left "unknown". cli/bothends asks that node instead.
 // The verdict of a pod in another cluster is never predicted.
 //
 // # After a restart

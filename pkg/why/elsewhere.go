@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/weirnet/weir/pkg/identity"
-	"github.com/weirnet/weir/pkg/target"
+	"github.com/weirnet/weir/pkg/policy/target"
 	"github.com/weirnet/weir/pkg/workload"
 )
 

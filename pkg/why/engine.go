@@ -1,10 +1,10 @@
 package why
 
 import (
-	"github.com/weirnet/weir/internal/otherengine"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/policy/explain"
-	"github.com/weirnet/weir/pkg/target"
+	"github.com/weirnet/weir/pkg/policy/otherengine"
+	"github.com/weirnet/weir/pkg/policy/target"
 )
 
 // besideEngine gives the pods of a connection the policies of the question's second engine too.

@@ -7,25 +7,24 @@ import (
 	"strings"
 	"time"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/internal/identity/peerkind"
-	"github.com/weirnet/weir/internal/mesh/podname"
+	"github.com/weirnet/weir/pkg/history"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/mesh"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/explain"
+	"github.com/weirnet/weir/pkg/policy/target"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/target"
 )
 
 // explainFlow judges the ends of a flow as who they were: by now their addresses may have other owners.
 func (x Explainer) explainFlow(q Question) (target.Result, error) {
 	e := q.Flow
 	source, destination := e.Source, e.Destination
-	source.Pod, destination.Pod = podname.OfEvent(e)
+	source.Pod, destination.Pod = mesh.PodsOfEvent(e)
 	from, errFrom := x.recordedEnd(source, e.Time)
 	to, errTo := x.recordedEnd(destination, e.Time)
 	if err := cmp.Or(errFrom, errTo); err != nil {
@@ -39,7 +38,7 @@ func (x Explainer) explainFlow(q Question) (target.Result, error) {
 		recorded = e.Source
 	}
 	// A pod that is gone is judged here, but its own node was the host.
-	if subject.Endpoint == 0 && subject.JudgedOn == "" && !peerkind.IsNode(subject.Identity) && peerkind.IsNode(peer.Identity) {
+	if subject.Endpoint == 0 && subject.JudgedOn == "" && !identity.IsNode(subject.Identity) && identity.IsNode(peer.Identity) {
 		if slices.Contains(recorded.Labels, "reserved:host") {
 			peer.Identity = identity.ReservedHost
 		} else if peer.Identity == identity.ReservedHost {
@@ -98,13 +97,13 @@ func (x *Explainer) recordedEnd(p gen.EventPeer, seen time.Time) (target.End, er
 	case wasPod && (err != nil || slices.ContainsFunc(had, lost)):
 		p.Workload = history.Owner(p.Workload, seen)
 		return x.formerPod(p, namespace, addr, had), nil
-	case had.HasWorld() && peerkind.IsNode(now.Identity):
+	case had.HasWorld() && identity.IsNode(now.Identity):
 		client := x.masqueraded(addr)
 		if where := identity.NumericIdentity(p.PrefixIdentity); where.IsForwarded() {
 			client.PrefixIdentity, client.Masqueraded = where, false
 		}
 		return client, nil
-	case !peerkind.IsNode(now.Identity) && (had.HasReserved(labels.NameHost) || had.HasReserved(labels.NameRemoteNode)): // the node is gone
+	case !identity.IsNode(now.Identity) && (had.HasReserved(labels.NameHost) || had.HasReserved(labels.NameRemoteNode)): // the node is gone
 		now = x.address(addr)
 		now.Identity = identity.ReservedRemoteNode
 		now.Labels = x.labelsOf(identity.ReservedRemoteNode)
@@ -127,7 +126,7 @@ func (x *Explainer) formerPod(p gen.EventPeer, namespace string, addr netip.Addr
 	out.Name = cmp.Or(p.Pod, p.Workload, p.IP)
 	out.Labels = had
 	x.index, out.Identity = explain.WithIdentity(x.index, had)
-	if peer := podname.Peer(p.Pod); peer != "" { // no policy of this cluster governs it
+	if peer := mesh.PeerOf(p.Pod); peer != "" { // no policy of this cluster governs it
 		out.JudgedOn = x.Pods.nodeOfPeerPod(addr, peer)
 		out.Reason = "it ran in the cluster " + peer + ", whose policies are not known here"
 		return out

@@ -6,11 +6,10 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/weirnet/weir/internal/identity/peerkind"
 	"github.com/weirnet/weir/pkg/identity"
-	"github.com/weirnet/weir/pkg/loadbalancer"
 	"github.com/weirnet/weir/pkg/policy/explain"
-	"github.com/weirnet/weir/pkg/target"
+	"github.com/weirnet/weir/pkg/policy/target"
+	"github.com/weirnet/weir/pkg/service/loadbalancer"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -118,7 +117,7 @@ func (x Explainer) nodeOf(e target.End) string {
 	switch {
 	case e.Endpoint != 0 || e.Identity == identity.ReservedHost:
 		return x.Pods.Node
-	case peerkind.IsNode(e.Identity):
+	case identity.IsNode(e.Identity):
 		return x.otherNode(func(n *workload.Node) bool { return x.predictor().ownsAddress(n.Name, e.Addr) })
 	}
 	return e.JudgedOn

@@ -6,17 +6,16 @@ import (
 
 	"github.com/cilium/statedb"
 
-	"github.com/weirnet/weir/internal/egress"
-	"github.com/weirnet/weir/internal/egress/plan"
-	"github.com/weirnet/weir/internal/identity/peerkind"
-	"github.com/weirnet/weir/internal/why/whytext"
-	"github.com/weirnet/weir/pkg/datapath/device"
+	"github.com/weirnet/weir/pkg/datapath/link"
+	"github.com/weirnet/weir/pkg/egress"
+	"github.com/weirnet/weir/pkg/egress/plan"
 	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/policy/target"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/target"
+	"github.com/weirnet/weir/pkg/policy/whytext"
 )
 
-// gatewayRouter is the Router of internal/egress/router.
+// gatewayRouter is the Router of pkg/egress/router.
 type gatewayRouter interface {
 	ExitOf(pod, destination netip.Addr) (exit *plan.Exit, gateway string)
 	Status() egress.Status
@@ -43,7 +42,7 @@ func (x Explainer) withGateway(a target.Answer) target.Answer {
 	switch from := a.From; {
 	case from.Endpoint != 0:
 		exit, gateway = x.Gateways.ExitOf(from.Addr, a.To.Addr)
-	case from.JudgedOn != "" && peerkind.IsPod(from.Identity) && a.To.Labels.HasWorld():
+	case from.JudgedOn != "" && identity.IsPod(from.Identity) && a.To.Labels.HasWorld():
 		exit = x.gatewayPlan().Lookup(plan.Pod{Key: from.Name, Labels: from.Labels, Node: from.JudgedOn}, a.To.Addr)
 	}
 	if exit == nil {
@@ -74,7 +73,7 @@ func (x Explainer) withGateway(a target.Answer) target.Answer {
 // isOnLink reports whether an address lies in a network of this node, as the virtual addresses of nodes usually do.
 func (x Explainer) isOnLink(to netip.Addr) bool {
 	own, err := x.ownAddresses()
-	return err != nil || slices.ContainsFunc(own, func(a device.Address) bool { return a.Network.Contains(to) })
+	return err != nil || slices.ContainsFunc(own, func(a link.Address) bool { return a.Network.Contains(to) })
 }
 
 // withHostPolicyOfGateway judges a connection to an address that only the gateway takes for a node's.

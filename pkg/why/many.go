@@ -8,14 +8,14 @@ import (
 	"strconv"
 	"strings"
 
-	v1 "github.com/weirnet/weir/api/v1"
-	"github.com/weirnet/weir/internal/egress/plan"
+	"github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/pkg/egress/plan"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/explain"
+	"github.com/weirnet/weir/pkg/policy/target"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/target"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/workload"
 )

@@ -6,27 +6,27 @@ import (
 	"slices"
 	"strings"
 
-	v1 "github.com/weirnet/weir/api/v1"
-	"github.com/weirnet/weir/internal/mesh/podname"
+	"github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/pkg/mesh"
 	"github.com/weirnet/weir/pkg/node"
-	"github.com/weirnet/weir/pkg/target"
+	"github.com/weirnet/weir/pkg/policy/target"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
 // importedPod is a pod of a peer.
 type importedPod struct {
 	*workload.Pod
-	group string // see podname.Group
+	group string // see mesh.PodGroup
 }
 
 // importedPods returns the pods of all peers, sorted by address. Only the ipcache lists them.
 func (x Explainer) importedPods() (pods []importedPod) {
 	for _, e := range x.Addresses.Dump() {
-		if podname.Peer(e.Resource) == "" { // it begins with the node
+		if mesh.PeerOf(e.Resource) == "" { // it begins with the node
 			continue
 		}
 		if p := node.PodOf(x.Pods.Tables, e); p != nil && p.IPs[0] == e.Prefix.Addr() {
-			pods = append(pods, importedPod{p, podname.Group(p.Key(), x.labelsOf(e.Identity).Strings())})
+			pods = append(pods, importedPod{p, mesh.PodGroup(p.Key(), x.labelsOf(e.Identity).Strings())})
 		}
 	}
 	return pods
@@ -34,7 +34,7 @@ func (x Explainer) importedPods() (pods []importedPod) {
 
 // findPod returns a Pod object or the pod of a peer; nil if there is none.
 func (x Explainer) findPod(namespace, name string) *workload.Pod {
-	if podname.Peer(name) == "" {
+	if mesh.PeerOf(name) == "" {
 		return x.Pods.find(namespace, name)
 	}
 
@@ -55,7 +55,7 @@ func (x Explainer) peerPodsOf(s Side) (found []Side, err error) {
 
 	var groups []string // of the peer
 	for _, p := range x.imported() {
-		if podname.Peer(p.Name) != podname.Peer(name) {
+		if mesh.PeerOf(p.Name) != mesh.PeerOf(name) {
 			continue
 		}
 		groups = append(groups, p.group)
@@ -69,7 +69,7 @@ func (x Explainer) peerPodsOf(s Side) (found []Side, err error) {
 
 	switch {
 	case groups == nil:
-		return nil, v1.Errorf(v1.CodeNotFound, "check its name with: weir mesh status", "this node knows no pod of a cluster %q", podname.Peer(name))
+		return nil, v1.Errorf(v1.CodeNotFound, "check its name with: weir mesh status", "this node knows no pod of a cluster %q", mesh.PeerOf(name))
 	case found == nil:
 		return nil, v1.Errorf(v1.CodeNotFound, "give a pod's name, or one of "+target.Some(slices.Compact(groups)), "this node knows no pod or application %s", s)
 	case slices.ContainsFunc(found, func(p Side) bool { return p.Namespace != found[0].Namespace }):

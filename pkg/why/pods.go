@@ -6,14 +6,13 @@ import (
 	"net/netip"
 	"strings"
 
-	v1 "github.com/weirnet/weir/api/v1"
-	"github.com/weirnet/weir/internal/identity/peerkind"
-	"github.com/weirnet/weir/internal/objects"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/pkg/endpoint/id"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/policy/explain"
+	"github.com/weirnet/weir/pkg/policy/target"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/target"
+	"github.com/weirnet/weir/pkg/source/objects"
 	"github.com/weirnet/weir/pkg/workload"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
@@ -98,7 +97,7 @@ func (x Explainer) podElsewhere(namespace, name string, addr netip.Addr) (target
 	case !p.HostNetwork:
 		return target.End{}, v1.Errorf(v1.CodeNotReady, "ask again when its object has them (status.podIPs)", "the addresses of pod %s on node %s are not known", p.Key(), p.Node)
 	}
-	if p.HostNetwork && !peerkind.IsNode(out.Identity) { // its address is not known as an address of its node
+	if p.HostNetwork && !identity.IsNode(out.Identity) { // its address is not known as an address of its node
 		out.Identity = x.Pods.identity(p)
 		out.Labels = x.labelsOf(out.Identity)
 	}

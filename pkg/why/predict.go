@@ -6,14 +6,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirnet/weir/internal/identity/peerkind"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/explain"
+	"github.com/weirnet/weir/pkg/policy/target"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/target"
 	"github.com/weirnet/weir/pkg/workload"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
@@ -65,7 +64,7 @@ func onlyLastGood(s source.Folder) bool {
 // withPolicy gives an end on another node its policy, or the reason why that is not known.
 func (p *predictor) withPolicy(e target.End) target.End {
 	subject := policy.Subject{Identity: e.Identity, Labels: e.Labels, NamedPorts: e.Ports}
-	if n := p.node(e.JudgedOn); n != nil && peerkind.IsNode(e.Identity) {
+	if n := p.node(e.JudgedOn); n != nil && identity.IsNode(e.Identity) {
 		subject = policy.Subject{
 			Identity:       identity.ReservedHost,
 			Labels:         types.NodeLabels(n.Labels),
@@ -174,7 +173,7 @@ func (p *predictor) seenFrom(node string, peer target.End) (*policy.Index, ident
 		return index, identity.ReservedKubeAPIServer
 	case peer.Identity == identity.ReservedHost:
 		return index, identity.ReservedRemoteNode
-	case peerkind.IsNode(peer.Identity) && (peer.Network == node || p.ownsAddress(node, peer.Addr)):
+	case identity.IsNode(peer.Identity) && (peer.Network == node || p.ownsAddress(node, peer.Addr)):
 		host := []labels.Label{{Source: labels.SourceReserved, Key: labels.NameHost}}
 		if apiServer {
 			host = append(host, labels.Label{Source: labels.SourceReserved, Key: labels.NameKubeAPIServer})

@@ -3,10 +3,10 @@ package why
 import (
 	"slices"
 
-	"github.com/weirnet/weir/internal/budget"
+	"github.com/weirnet/weir/pkg/policy/budget"
 	"github.com/weirnet/weir/pkg/policy/explain"
+	"github.com/weirnet/weir/pkg/policy/target"
 	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/target"
 )
 
 // budgetedSources are Sources that close the policies which do not fit; see budget.Report.

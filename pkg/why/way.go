@@ -5,14 +5,13 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/weirnet/weir/internal/identity/peerkind"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/labels"
-	"github.com/weirnet/weir/pkg/loadbalancer"
 	"github.com/weirnet/weir/pkg/policy/explain"
+	"github.com/weirnet/weir/pkg/policy/target"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/target"
+	"github.com/weirnet/weir/pkg/service/loadbalancer"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
@@ -225,7 +224,7 @@ func describe(source target.End) string {
 		return "a forwarded client, which passes only where every outside address would"
 	case source.Masqueraded:
 		return "world with the node's address " + source.Name
-	case peerkind.IsNode(source.Identity):
+	case identity.IsNode(source.Identity):
 		return "the node at " + source.Addr.String()
 	}
 	return source.Name

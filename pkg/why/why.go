@@ -10,28 +10,26 @@ import (
 	"strings"
 	"sync"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/egress/plan"
-	"github.com/weirnet/weir/internal/identity/peerkind"
-	"github.com/weirnet/weir/internal/mesh/podname"
-	"github.com/weirnet/weir/internal/otherengine"
-	"github.com/weirnet/weir/internal/pathstate"
-	"github.com/weirnet/weir/internal/why/whytext"
-	"github.com/weirnet/weir/pkg/datapath/device"
+	"github.com/weirnet/weir/pkg/datapath/link"
+	"github.com/weirnet/weir/pkg/egress/plan"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpointmanager"
-	"github.com/weirnet/weir/pkg/fqdn"
 	"github.com/weirnet/weir/pkg/hostpolicy"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/mesh"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/explain"
+	"github.com/weirnet/weir/pkg/policy/otherengine"
 	"github.com/weirnet/weir/pkg/policy/repository"
+	"github.com/weirnet/weir/pkg/policy/target"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/policy/whytext"
+	"github.com/weirnet/weir/pkg/proxy/fqdn"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/target"
 	"github.com/weirnet/weir/pkg/types"
 )
 
@@ -68,7 +66,7 @@ type Explainer struct {
 	Sources   Sources
 	Host      *hostpolicy.Enforcer
 
-	Encryption func(a, b netip.Addr) pathstate.State // of the path between two addresses
+	Encryption func(a, b netip.Addr) types.PathState // of the path between two addresses
 	Gateways   gatewayRouter                         // nil: the egress gateway is off
 	// SourceStates lets the Explainer predict the verdicts of other nodes; nil: their ends are not judged.
 	SourceStates func() []source.Folder
@@ -79,14 +77,14 @@ type Explainer struct {
 	// WatchedNames is the reverse of LookedUp: it returns the names of an address in those answers. It may be nil.
 	WatchedNames func(endpoint uint16, pod string, addr netip.Addr) []string
 
-	index        *policy.Index                    // also has the identities of a flow that no pod has any more
-	predictor    func() *predictor                // made at most once for a question
-	learned      func() (fqdn.View, error)        // asks the proxy at most once for a question
-	gatewayPlan  func() *plan.Plan                // made at most once for a question
-	ownAddresses func() ([]device.Address, error) // likewise
-	imported     func() []importedPod             // likewise
-	source       target.End                       // of the question, if it is one end
-	engine       otherengine.Engine               // of the question
+	index        *policy.Index                  // also has the identities of a flow that no pod has any more
+	predictor    func() *predictor              // made at most once for a question
+	learned      func() (fqdn.View, error)      // asks the proxy at most once for a question
+	gatewayPlan  func() *plan.Plan              // made at most once for a question
+	ownAddresses func() ([]link.Address, error) // likewise
+	imported     func() []importedPod           // likewise
+	source       target.End                     // of the question, if it is one end
+	engine       otherengine.Engine             // of the question
 }
 
 // Explain judges a question. The result has a single answer unless it is about many ends.
@@ -97,7 +95,7 @@ func (x Explainer) Explain(q Question) (target.Result, error) {
 	x.predictor = sync.OnceValue(x.newPredictor)
 	x.imported = sync.OnceValue(x.importedPods)
 	x.gatewayPlan = sync.OnceValue(x.newGatewayPlan)
-	x.ownAddresses = sync.OnceValues(device.Addresses)
+	x.ownAddresses = sync.OnceValues(link.Addresses)
 	x.learned = sync.OnceValues(func() (fqdn.View, error) { return x.Names.View(context.Background()) })
 	if q.Flow != nil {
 		if q.VerdictOnly {
@@ -119,8 +117,8 @@ func doubtUnjudged(r target.Result, err error) (target.Result, error) {
 	}
 	for i, a := range r.Answers {
 		port := a.Explanation.Port
-		ofNode := peerkind.IsNode(a.From.Identity)
-		if peerkind.IsNode(a.To.Identity) {
+		ofNode := identity.IsNode(a.From.Identity)
+		if identity.IsNode(a.To.Identity) {
 			ofNode = port < 30000 || port > 32767
 		}
 		if a.Verdict() == whytext.Allow && a.Via == "" && !ofNode && !isLoopback(a.From, a.To) {
@@ -267,7 +265,7 @@ func portByName(name string, proto types.Proto, to target.End) (uint16, error) {
 func (x Explainer) end(s Side) (target.End, error) {
 	out, err := x.find(s)
 	out.JudgedOn = x.judgedOn(out)
-	if peer := podname.Peer(out.JudgedOn); err == nil && peer != "" {
+	if peer := mesh.PeerOf(out.JudgedOn); err == nil && peer != "" {
 		out.Reason = "it runs in the cluster " + peer + ", whose policies are not known here"
 		return out, nil
 	}

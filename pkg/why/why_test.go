@@ -3,7 +3,7 @@ package why
 import (
 	"testing"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/pkg/types"
 )
 

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"time"
 
-	v1 "github.com/weirnet/weir/api/v1"
-	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/internal/mesh/podname"
+	"github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/pkg/history"
+	"github.com/weirnet/weir/pkg/mesh"
 	"github.com/weirnet/weir/pkg/policy/explain"
-	"github.com/weirnet/weir/pkg/target"
+	"github.com/weirnet/weir/pkg/policy/target"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -58,7 +58,7 @@ func (x Explainer) podsOf(s Side) (pods []Side, err error) {
 	if unnamed || s.Many == target.World || s.Many == "node" || x.isPod(s) {
 		return nil, nil
 	}
-	if podname.Peer(s.String()) != "" && !target.HasBackends(s.Many) {
+	if mesh.PeerOf(s.String()) != "" && !target.HasBackends(s.Many) {
 		return x.peerPodsOf(s)
 	}
 	if outside, _ := x.Sources.OutsideAddrs(s.String()); len(outside) > 0 {

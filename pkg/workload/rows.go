@@ -110,7 +110,7 @@ type Node struct {
 
 	// Only a node of a Peer has these. Its Name is NODE@CLUSTER.
 	Cluster    string
-	PublicKeys string // the record of internal/encryption
+	PublicKeys string // the record of pkg/encryption
 }
 
 // Peer is a row of the table "peers": another cluster of the mesh. Its nodes are not in the table

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/pkg/util/diagnosis"
 )
 
 // APIServerService is the key of the Service whose endpoints are the cluster's API servers.

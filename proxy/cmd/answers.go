@@ -8,14 +8,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weirnet/weir/internal/podnamesmap"
-	"github.com/weirnet/weir/internal/proxy/podnames"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
 	"github.com/weirnet/weir/pkg/maps/namesmap"
+	"github.com/weirnet/weir/pkg/maps/podnamesmap"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/proxy/wire"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/util/wait"
+	"github.com/weirnet/weir/proxy/podnames"
 )
 
 // answerMaps are the kernel's maps that the table of DNS answers needs.

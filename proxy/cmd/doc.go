@@ -12,7 +12,7 @@
 //
 // # Neighbours
 //
-// pkg/proxy/http, pkg/proxy/dns and internal/proxy/podnames do the work; pkg/proxy is the agent's side.
+// proxy/http, proxy/dns and proxy/podnames do the work; pkg/proxy is the agent's side.
 //
 // # Rules
 //

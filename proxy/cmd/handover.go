@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/weirnet/weir/pkg/proxy/socket"
 	"github.com/weirnet/weir/pkg/proxy/wire"
+	"github.com/weirnet/weir/proxy/socket"
 )
 
 const (

@@ -9,9 +9,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/proxy/podnames"
-	"github.com/weirnet/weir/internal/stored/formats"
 	"github.com/weirnet/weir/pkg/proxy/wire"
+	"github.com/weirnet/weir/pkg/testutils/formats"
+	"github.com/weirnet/weir/proxy/podnames"
 )
 
 func TestReleasedStateOpensWhole(t *testing.T) {

@@ -16,9 +16,9 @@ import (
 
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/maps/proxymap"
-	"github.com/weirnet/weir/pkg/proxy/socket"
 	"github.com/weirnet/weir/pkg/service/healthcheck"
 	"github.com/weirnet/weir/pkg/version"
+	"github.com/weirnet/weir/proxy/socket"
 )
 
 type options struct {

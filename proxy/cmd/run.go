@@ -12,19 +12,18 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/weirnet/weir/internal/proxy/earlydial"
-	"github.com/weirnet/weir/internal/proxy/podnames"
-	"github.com/weirnet/weir/internal/proxy/syngate"
-	"github.com/weirnet/weir/internal/proxy/tlsproxy"
-	"github.com/weirnet/weir/internal/proxy/tunnels"
 	"github.com/weirnet/weir/pkg/maps/flowmap"
 	"github.com/weirnet/weir/pkg/maps/proxymap"
 	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/proxy/dns"
-	"github.com/weirnet/weir/pkg/proxy/guard"
-	"github.com/weirnet/weir/pkg/proxy/http"
-	"github.com/weirnet/weir/pkg/proxy/socket"
 	"github.com/weirnet/weir/pkg/proxy/wire"
+	"github.com/weirnet/weir/proxy/dns"
+	"github.com/weirnet/weir/proxy/guard"
+	"github.com/weirnet/weir/proxy/http"
+	"github.com/weirnet/weir/proxy/podnames"
+	"github.com/weirnet/weir/proxy/socket"
+	"github.com/weirnet/weir/proxy/stream"
+	"github.com/weirnet/weir/proxy/syngate"
+	"github.com/weirnet/weir/proxy/tlsproxy"
 )
 
 const (
@@ -48,7 +47,7 @@ type proxy struct {
 	dns   *dns.Server
 	tls   tlsproxy.Server
 
-	early       earlydial.Policy
+	early       guard.EarlyDial
 	gate        syngate.Gate
 	gateProblem atomic.Value // a string
 
@@ -56,7 +55,7 @@ type proxy struct {
 	agentOrder   sync.Mutex
 	agentSerial  uint64 // of the newest control connection that has sent a policy
 
-	tunnels tunnels.Registry
+	tunnels stream.Tunnels
 
 	connections, requests, queries *guard.Quota
 	addresses                      atomic.Int64 // at the last sweep

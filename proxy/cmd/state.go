@@ -9,10 +9,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/weirnet/weir/internal/stored"
-	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/proxy/wire"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 const (
@@ -55,7 +54,7 @@ func (p *proxy) checkVersion(name string) error {
 		return nil // reading a pipe would block
 	}
 	data, _ := os.ReadFile(path) // load reports damage
-	return stored.CheckVersion(path, data, stateVersion)
+	return atomicfile.CheckVersion(path, data, stateVersion)
 }
 
 // save writes a state file. If that fails, it removes the outdated one.
@@ -82,7 +81,7 @@ func load[T any](p *proxy, name string) (content T, ok bool) {
 	var newer error
 	path := filepath.Join(p.stateDir, name)
 	damage := atomicfile.LoadShared(path, func(data []byte) error {
-		if newer = stored.CheckVersion(path, data, stateVersion); newer != nil {
+		if newer = atomicfile.CheckVersion(path, data, stateVersion); newer != nil {
 			return nil
 		}
 		return json.Unmarshal(data, &file)

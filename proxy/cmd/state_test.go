@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/pkg/proxy/guard"
 	"github.com/weirnet/weir/pkg/proxy/wire"
+	"github.com/weirnet/weir/proxy/guard"
 )
 
 func TestAStateFileThatCannotBeWrittenIsCounted(t *testing.T) {

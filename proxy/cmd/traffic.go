@@ -8,16 +8,15 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/weirnet/weir/internal/proxy/limits"
-	"github.com/weirnet/weir/internal/proxy/tlsproxy"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/maps/flowmap"
 	"github.com/weirnet/weir/pkg/maps/proxymap"
 	"github.com/weirnet/weir/pkg/policy/l7"
 	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/proxy/guard"
-	"github.com/weirnet/weir/pkg/proxy/socket"
 	"github.com/weirnet/weir/pkg/proxy/wire"
+	"github.com/weirnet/weir/proxy/guard"
+	"github.com/weirnet/weir/proxy/socket"
+	"github.com/weirnet/weir/proxy/tlsproxy"
 )
 
 // helloMemory allows 128 MiB of incomplete ClientHellos.
@@ -64,7 +63,7 @@ func accept(l net.Listener, g *guard.Guard, handle func(net.Conn)) {
 		case errors.Is(err, net.ErrClosed):
 			return
 		default: // no descriptors or no memory
-			g.Count(limits.Connections)
+			g.Count(wire.LimitConnections)
 			time.Sleep(tick)
 		}
 	}
@@ -81,7 +80,7 @@ func (p *proxy) admit(conn net.Conn) {
 		}
 	}
 	if !p.connections.Take(t) {
-		p.guard.Count(limits.Connections)
+		p.guard.Count(wire.LimitConnections)
 		refuse()
 		return
 	}

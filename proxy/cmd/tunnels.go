@@ -9,10 +9,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/weirnet/weir/internal/proxy/stream"
-	"github.com/weirnet/weir/internal/proxy/tunnels"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/proxy/wire"
+	"github.com/weirnet/weir/proxy/stream"
 )
 
 const movesAtOnce = 32
@@ -33,7 +32,7 @@ func (p *proxy) moveTunnels() {
 }
 
 // moveTunnel returns an error only if no other tunnel could move either.
-func (p *proxy) moveTunnel(t tunnels.Open) error {
+func (p *proxy) moveTunnel(t stream.OpenTunnel) error {
 	c, err := p.call(wire.Message{Tunnel: true}, forwardTimeout)
 	if err != nil {
 		return err
@@ -53,7 +52,7 @@ func (p *proxy) adoptTunnel(c *wire.Conn) error {
 		return err
 	}
 
-	return tunnels.Receive(c.Conn.(*net.UnixConn), func(d tunnels.Description) (_ func([2]*stream.Conn), err error) {
+	return stream.ReceiveTunnel(c.Conn.(*net.UnixConn), func(d stream.TunnelDescription) (_ func([2]*stream.Conn), err error) {
 		var resume func(ends [2]*stream.Conn, done func())
 		switch flow := p.guard.Flow(d.Flow); d.Parser {
 		case types.ParserHTTP:

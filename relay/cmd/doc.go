@@ -2,7 +2,7 @@
 //
 // # What
 //
-// It checks the flags, and serves a pkg/hubble/relay until SIGINT or SIGTERM.
+// It checks the flags, and serves a pkg/flow/relay until SIGINT or SIGTERM.
 //
 // # Neighbours
 //

@@ -23,10 +23,10 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/weirnet/weir/internal/conntrack/sizing"
-	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/pkg/hubble/relay"
-	"github.com/weirnet/weir/pkg/hubble/transport"
+	"github.com/weirnet/weir/pkg/datapath/sizing"
+	"github.com/weirnet/weir/pkg/flow/relay"
+	"github.com/weirnet/weir/pkg/flow/transport"
+	"github.com/weirnet/weir/pkg/history"
 	"github.com/weirnet/weir/pkg/version"
 )
 

@@ -14,9 +14,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/cli/checks"
+	"github.com/weirnet/weir/cli/kubeclient"
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/cli/remote"
-	"github.com/weirnet/weir/cli/unmanaged"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/test/box"
@@ -115,17 +115,17 @@ func TestAddressesWithAnAPIServer(t *testing.T) {
 		report(b.Add(schedule("good")), "Running")
 		do(http.MethodPost, "/pods", `{metadata: {name: agent, labels: {app.kubernetes.io/name: weir}}, spec: {nodeName: box, hostNetwork: true, containers: [{name: c, image: i}]}}`)
 		do(http.MethodPatch, "/pods/agent/status", "status: {phase: Running}")
-		cluster := remote.Cluster{Namespace: "default", Kubectl: func(ctx context.Context, stdin string, args ...string) ([]byte, error) {
+		cluster := kubeclient.Cluster{Namespace: "default", Kubectl: func(ctx context.Context, stdin string, args ...string) ([]byte, error) {
 			if args[0] == "exec" { // needs a kubelet
 				return exec.CommandContext(ctx, "sh", "-c", strings.ReplaceAll(args[len(args)-1], "weir ", box.Binary(t, "weir")+" --socket "+b.Socket()+" ")).Output()
 			}
 			out, err := api.Kubectl(stdin, args...)
 			return []byte(out), err
 		}}
-		found, err := unmanaged.Find(t.Context(), cluster)
+		found, err := checks.FindUnmanaged(t.Context(), cluster)
 		require.NoError(t, err)
 		require.Len(t, found, 4)
-		unmanaged.Restart(t.Context(), cluster, found, 0)
+		checks.RestartUnmanaged(t.Context(), cluster, found, 0)
 		for _, p := range pods[:4] {
 			require.Contains(t, do(http.MethodGet, "/pods/"+p.Name, ""), "deletionTimestamp")
 		}

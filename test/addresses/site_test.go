@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/cli/probe"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/test/box"
@@ -114,7 +113,7 @@ func (s site) allowed(probes ...[]lab.Result) {
 
 func (s site) denied(probes ...[]lab.Result) {
 	s.t.Helper()
-	rec, err := probe.Follow(s.t.Context(), s.agent.Agent)
+	rec, err := lab.Follow(s.t.Context(), s.agent.Agent)
 	require.NoError(s.t, err)
 	results := slices.Concat(probes...)
 	require.NoError(s.t, lab.SendProbes(s.t.Context(), results, lab.ProbeOptions{Denied: rec.Denied}))

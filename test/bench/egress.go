@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/pkg/client"
+	"github.com/weirnet/weir/pkg/api/client"
 )
 
 const (

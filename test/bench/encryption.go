@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/internal/encryption/wireguard"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/encryption/wireguard"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 const bareWireGuard = "plain routing over WireGuard"

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/pkg/api/client"
 	"github.com/weirnet/weir/pkg/bpf"
-	"github.com/weirnet/weir/pkg/client"
 	"github.com/weirnet/weir/pkg/maps/eventsmap"
 )
 

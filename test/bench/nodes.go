@@ -15,7 +15,7 @@ import (
 	"github.com/cilium/ebpf/link"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/pkg/client"
+	"github.com/weirnet/weir/pkg/api/client"
 )
 
 const routed, encapsulated = "plain routing", "bare encapsulation"

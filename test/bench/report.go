@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 // line is one figure of the report.

@@ -16,9 +16,9 @@ import (
 
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
-	"github.com/weirnet/weir/pkg/endpoint/counters"
+	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/flow"
-	"github.com/weirnet/weir/pkg/hubble/parser"
+	"github.com/weirnet/weir/pkg/flow/parser"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/types"
@@ -35,7 +35,7 @@ const (
 // sweeper compares the agent's sweep of a conntrack table with the bare system calls.
 type sweeper struct {
 	table    *ebpf.Map
-	counters *counters.Counters
+	counters *endpointmanager.Counters
 	open     *parser.Connections
 	keys     [][16]byte // struct ct4_key
 	values   [][56]byte // struct ct_entry
@@ -64,7 +64,7 @@ func newSweeper(maps *pinned.Maps) *sweeper {
 	s := &sweeper{table: maps.CT4.Map(), keys: make([][16]byte, sweptFlows), values: make([][56]byte, sweptFlows)}
 	names := parser.New(nil, nil, nil)
 	s.open = names.Connections(ctmap.DefaultEntries)
-	maps.CT4.Observe(ctmap.Observer{ // as in pkg/hubble/cell, which also reports a bounded number of ends
+	maps.CT4.Observe(ctmap.Observer{ // as in pkg/flow/cell, which also reports a bounded number of ends
 		Wanted: names.ReportsEnd, Found: s.open.Found, Removed: func(ctmap.Removed) {}, Swept: func(swept ctmap.Sweep) { s.open.Swept(swept, 0) },
 	})
 	pods := map[netip.Addr]uint16{}
@@ -75,7 +75,7 @@ func newSweeper(maps *pinned.Maps) *sweeper {
 		s.values[i] = [56]byte{0: 10, 8: 200, 32: from, 36: to, 40: from, 42: to} // packets, bytes, both rules, both endpoints
 		pods[netip.AddrFrom4([4]byte(s.keys[i][:4]))] = uint16(from)
 	}
-	s.counters = counters.New(maps, func(a netip.Addr) (uint16, bool) { id, ok := pods[a]; return id, ok })
+	s.counters = endpointmanager.NewCounters(maps, func(a netip.Addr) (uint16, bool) { id, ok := pods[a]; return id, ok })
 	return s
 }
 

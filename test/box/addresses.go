@@ -10,7 +10,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/weirnet/weir/internal/linux/nldump"
+	"github.com/weirnet/weir/pkg/datapath/nldump"
 )
 
 // awaitLocalRoutes returns when the namespace accepts packets for its IPv6 addresses that skip duplicate

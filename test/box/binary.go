@@ -26,7 +26,7 @@ var mainPackages = map[string]string{
 	"weir-operator": "operator",
 	"weir-proxy":    "proxy",
 	"weir-relay":    "relay",
-	"weir-speaker":  "cmd/weir-speaker",
+	"weir-speaker":  "speaker",
 }
 
 var checkProgramsOnce = sync.OnceValue(func() error { return checkPrograms(checkout()) })

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/pkg/client"
+	"github.com/weirnet/weir/pkg/api/client"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 

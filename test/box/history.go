@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	flowv1 "github.com/weirnet/weir/api/flow/v1"
-	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/pkg/hubble/transport"
+	"github.com/weirnet/weir/api/flow/v1"
+	"github.com/weirnet/weir/pkg/flow/transport"
+	"github.com/weirnet/weir/pkg/history"
 )
 
 // History returns the agent's record with its open connections, and a line for each row of TCP or UDP.

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
@@ -30,7 +30,7 @@ func WithStoresAndTunnel(t *testing.T, test func(*testing.T)) {
 
 var built sync.Once
 
-// WithFaultPoints builds agent, proxy and plugin with the points of pkg/fault, and returns their directory.
+// WithFaultPoints builds agent, proxy and plugin with the points of pkg/util/fault, and returns their directory.
 func WithFaultPoints(t testing.TB) string {
 	built.Do(func() {
 		cmd := exec.CommandContext(t.Context(), "sh", "-ec", // "make race" sets GORACE

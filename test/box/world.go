@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weirnet/weir/pkg/offline/casefile"
+	"github.com/weirnet/weir/offline/casefile"
 )
 
 // WorldYAML is a world's namespaces and pods as objects.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/pkg/offline/casefile"
+	"github.com/weirnet/weir/offline/casefile"
 )
 
 func TestCalicosKindsGetTheVerdictsThatCalicoComputed(t *testing.T) {

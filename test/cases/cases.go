@@ -6,7 +6,7 @@ import (
 	_ "embed"
 	"fmt"
 
-	"github.com/weirnet/weir/pkg/offline/casefile"
+	"github.com/weirnet/weir/offline/casefile"
 )
 
 //go:embed policy-cases.json.gz

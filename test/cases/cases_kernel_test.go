@@ -8,15 +8,15 @@ import (
 	"testing"
 
 	"github.com/weirnet/weir/cli/trial"
-	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/offline/casefile"
+	"github.com/weirnet/weir/offline/simulate"
 	pkgendpoint "github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/endpoint/plan"
+	"github.com/weirnet/weir/pkg/endpoint/regeneration"
+	"github.com/weirnet/weir/pkg/flow/drop"
+	"github.com/weirnet/weir/pkg/flow/monitor"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/maps/ipcachemap"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
-	"github.com/weirnet/weir/pkg/monitor"
-	"github.com/weirnet/weir/pkg/offline/casefile"
-	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/testutils"
 	wtypes "github.com/weirnet/weir/pkg/types"
@@ -231,7 +231,7 @@ func (k *kernel) place(a netip.Addr) *place {
 	p := k.at[a]
 	if p == nil {
 		i := byte(len(k.at))
-		l := plan.Layout{
+		l := regeneration.Layout{
 			ID: 100 + uint16(i), Identity: identity.ReservedInit, IfIndex: 1000 + int(i), MAC: wtypes.MAC{2, 0, 0, 0, 1, i}, NodeMAC: wtypes.MAC{2, 0, 0, 0, 2, i},
 			IPv4: netip.AddrFrom4([4]byte{100, 64, 0, i}), IPv6: netip.AddrFrom16([16]byte{0: 0xfd, 1: 0x64, 15: i}),
 		}

@@ -9,9 +9,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/offline/casefile"
+	"github.com/weirnet/weir/offline/simulate"
 	"github.com/weirnet/weir/pkg/identity"
-	"github.com/weirnet/weir/pkg/offline/casefile"
-	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/oracle"
 	"github.com/weirnet/weir/pkg/policy/types"
 )

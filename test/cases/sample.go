@@ -5,7 +5,7 @@ import (
 	"crypto/sha256"
 	"slices"
 
-	"github.com/weirnet/weir/pkg/offline/casefile"
+	"github.com/weirnet/weir/offline/casefile"
 )
 
 // Lowest returns the n cases whose IDs have the lowest SHA-256: the same ones

@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/linux"
+	"github.com/weirnet/weir/pkg/bpf/linux"
 )
 
 // admitOnlyReplies imitates the policy agent of EKS for IPv4: two filters at priority 1 and handle 1, which end the

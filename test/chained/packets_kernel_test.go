@@ -14,7 +14,7 @@ import (
 	dns "golang.org/x/net/dns/dnsmessage"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/pkg/client"
+	"github.com/weirnet/weir/pkg/api/client"
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/test/box"

@@ -15,7 +15,7 @@ import (
 	"github.com/google/nftables"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/chained/foreign"
+	"github.com/weirnet/weir/pkg/chained/adopt"
 	"github.com/weirnet/weir/pkg/datapath/link"
 	"github.com/weirnet/weir/test/box"
 )
@@ -59,7 +59,7 @@ func (n *node) killCleanUp() {
 func (n *node) linksWithPrograms() (links []link.Host) {
 	n.t.Helper()
 	require.NoError(n.t, n.Node().Do(func() (err error) {
-		links, err = foreign.List()
+		links, err = adopt.ForeignLinks()
 		return err
 	}))
 	return links

@@ -13,10 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/cli/probe"
-	"github.com/weirnet/weir/internal/testmode"
-	"github.com/weirnet/weir/pkg/offline/casefile"
+	"github.com/weirnet/weir/offline/casefile"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/cases"
 )
@@ -105,7 +104,7 @@ func play(t *testing.T, c *box.Cluster, one casefile.Case, probes []casefile.Pro
 		from, to := source(cell.From), source(cell.To)
 		results[i] = lab.Result{From: from, Flow: lab.Flow{Proto: cell.Probe.Proto, Src: netip.AddrPortFrom(from.Addrs[0], 0), Dst: netip.AddrPortFrom(to.Addrs[0], cell.Probe.Port)}}
 	}
-	denials, err := probe.Send(t.Context(), c.Agents(), results, lab.ProbeOptions{Timeout: time.Second})
+	denials, err := lab.Send(t.Context(), c.Agents(), results, lab.ProbeOptions{Timeout: time.Second})
 	require.NoError(t, err)
 	var wrong []string
 	for i, r := range results {

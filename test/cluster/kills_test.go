@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/pkg/fault"
+	"github.com/weirnet/weir/pkg/util/fault"
 	"github.com/weirnet/weir/test/box"
 )
 

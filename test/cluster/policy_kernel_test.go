@@ -10,8 +10,7 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/cli/probe"
-	"github.com/weirnet/weir/pkg/client"
+	"github.com/weirnet/weir/pkg/api/client"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
@@ -31,7 +30,7 @@ func TestUnknownPodsAreDeniedWhereAPolicySelects(t *testing.T) {
 
 	denied := func(from, to *lab.AttachedPod, reason string) {
 		t.Helper()
-		rec, err := probe.Follow(t.Context(), p.n1.Agent)
+		rec, err := lab.Follow(t.Context(), p.n1.Agent)
 		require.NoError(t, err)
 		for i := range 2 {
 			client, server := udp(t, from.Netns, from.Addresses[i], 0), udp(t, to.Netns, to.Addresses[i], 0)
@@ -45,7 +44,7 @@ func TestUnknownPodsAreDeniedWhereAPolicySelects(t *testing.T) {
 		require.NoError(t, err)
 		require.GreaterOrEqual(t, len(denials), 3)
 		for _, e := range events {
-			if f, _ := probe.FlowOf(e); f.Src.Addr() == from.Addresses[0] && denials[f] != nil {
+			if f, _ := lab.FlowOf(e); f.Src.Addr() == from.Addresses[0] && denials[f] != nil {
 				require.Equal(t, reason, e.Reason)
 			}
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/pkg/datapath/cgroup"
+	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/test/box"
 )
 
@@ -114,7 +114,7 @@ func (x *trio) hooksOutliveTheAgentAndFollowTheCgroup() {
 	x.expect(true, node, far, 8000)
 
 	// T13: the hooks move to a cgroup that is then removed and made again.
-	root, err := cgroup.Find("/sys/fs/cgroup")
+	root, err := attach.FindCgroup("/sys/fs/cgroup")
 	require.NoError(x.t, err)
 	child, err := os.MkdirTemp(root.Path, "weir-test-")
 	require.NoError(x.t, err)

@@ -1,4 +1,4 @@
-// The receiver of the OpenTelemetry Collector, for the test of internal/history/otlp.
+// The receiver of the OpenTelemetry Collector, for the test of pkg/history/otlp.
 module github.com/weirnet/weir/test/collector
 
 go 1.26.8

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 	"github.com/weirnet/weir/test/box"
 )
 
@@ -118,7 +118,7 @@ func versionsSince(t *testing.T, commit string) (released, current version) {
 	source, bin := box.FormerSource(t, commit), filepath.Join(box.FormerBinaries(t, commit), "real")
 	shell(t, source, `ln -sf ../weir-cni "$0/"
 		for p in operator relay; do [ ! -d $p ] || go build "$1" -buildvcs=false -o "$0/weir-$p" ./$p; done
-		[ ! -d cmd/weir-speaker ] || go build "$1" -buildvcs=false -o "$0/" ./cmd/weir-speaker`, bin, testmode.FormerBuildFlag)
+		go build "$1" -buildvcs=false -o "$0/" ./cmd/weir-speaker`, bin, testmode.FormerBuildFlag)
 	examples := filepath.Join(source, "examples")
 	return version{source, bin, examples}, version{box.Tree(t, "."), filepath.Dir(box.Binary(t, "weir")), examples}
 }

@@ -7,7 +7,7 @@
 //
 // # Neighbours
 //
-// releases.txt names the releases, and test/box builds them. internal/stored/formats checks what they stored.
+// releases.txt names the releases, and test/box builds them. pkg/testutils/formats checks what they stored.
 //
 // # Rules
 //

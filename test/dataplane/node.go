@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/weirnet/weir/cli/trial"
-	"github.com/weirnet/weir/pkg/endpoint/plan"
+	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 )
 
 // Node is a data plane that fails its test where it cannot go on.
@@ -30,7 +30,7 @@ func Open(t testing.TB, fs string) *Node {
 }
 
 // Load loads the programs of an endpoint.
-func (n *Node) Load(layout plan.Layout) *trial.Endpoint {
+func (n *Node) Load(layout regeneration.Layout) *trial.Endpoint {
 	n.t.Helper()
 	e, err := n.Node.Load(n.t.Context(), layout)
 	if err != nil {

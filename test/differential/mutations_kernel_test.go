@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 )
 
 const (

@@ -10,12 +10,12 @@ import (
 
 	"github.com/weirnet/weir/cli/trial"
 	pkgendpoint "github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/endpoint/plan"
+	"github.com/weirnet/weir/pkg/endpoint/regeneration"
+	"github.com/weirnet/weir/pkg/flow/monitor"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/maps/ipcachemap"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
-	"github.com/weirnet/weir/pkg/monitor"
 	wtypes "github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/test/dataplane"
 )
@@ -48,7 +48,7 @@ func openNode(t *testing.T, fs string, seed uint64) *node {
 		}
 	}
 	for i := range endpoints {
-		n.pods = append(n.pods, n.Load(plan.Layout{
+		n.pods = append(n.pods, n.Load(regeneration.Layout{
 			ID: uint16(100 + 7*i), Identity: identity.ReservedInit, IfIndex: 1000 + i, MAC: wtypes.MAC{2, 0, 0, 0, 1, byte(i)}, NodeMAC: wtypes.MAC{2, 0, 0, 0, 2, byte(i)},
 			IPv4: fresh(g.podAddr4), IPv6: fresh(g.podAddr6),
 		}))

@@ -9,9 +9,9 @@ import (
 	"slices"
 
 	"github.com/weirnet/weir/cli/trial"
+	"github.com/weirnet/weir/offline/simulate"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
-	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/oracle"
 	"github.com/weirnet/weir/pkg/policy/types"

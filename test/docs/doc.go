@@ -36,7 +36,7 @@
 //
 // # Neighbours
 //
-// cli/folder reads the YAML, offline/simulate judges and policy/oracle judges
+// offline/folder reads the YAML, offline/simulate judges and policy/oracle judges
 // again; cli/cmd lints.
 //
 // # Rules

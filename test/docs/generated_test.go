@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/pkg/offline/lint"
+	"github.com/weirnet/weir/offline/lint"
 )
 
 // generatedText matches the part of a page that a test writes. Its groups are the two comments around that part.
@@ -50,7 +50,7 @@ func TestTheTableOfLintCodesIsCurrent(t *testing.T) {
 func TestEveryLintCodeOfTheSourceIsListed(t *testing.T) {
 	var declared []string
 	for path, text := range sources() {
-		if strings.HasPrefix(path, "pkg/offline/lint/") && !strings.HasSuffix(path, "_test.go") {
+		if strings.HasPrefix(path, "offline/lint/") && !strings.HasSuffix(path, "_test.go") {
 			declared = append(declared, found(`Code{\s*(?:ID: *)?"(WL\d{3})"`, text)...)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/cmd"
-	"github.com/weirnet/weir/internal/testterm"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 )
 
 var update = flag.Bool("update", false, "write the pictures and the generated tables of docs/ again")
@@ -28,7 +28,7 @@ func TestThePicturesAreCurrent(t *testing.T) {
 	}
 	const explain = "weir policy explain -f examples/shop scanner api http"
 	require.Contains(t, guide, explain)
-	screen := testterm.Screen(t, 100, func(terminal *os.File) {
+	screen := testmode.Screen(t, 100, func(terminal *os.File) {
 		require.Equal(t, 1, cmd.Execute(strings.Fields(explain)[1:], terminal, terminal))
 	})
 

@@ -15,12 +15,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/cmd"
-	"github.com/weirnet/weir/cli/folder"
-	"github.com/weirnet/weir/pkg/filesource"
+	"github.com/weirnet/weir/offline/folder"
+	"github.com/weirnet/weir/offline/simulate"
 	"github.com/weirnet/weir/pkg/labels"
-	"github.com/weirnet/weir/pkg/offline/simulate"
 	"github.com/weirnet/weir/pkg/policy/oracle"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/source/filesource"
 	wtypes "github.com/weirnet/weir/pkg/types"
 )
 

@@ -1,6 +1,6 @@
 // Checks the built manual in Chromium; site_kernel_test.go starts it. Arguments: the browser, and the site's URL.
 import assert from "node:assert/strict";
-import { chromium } from "../../pkg/ui/node_modules/playwright-core/index.mjs";
+import { chromium } from "../../cli/ui/node_modules/playwright-core/index.mjs";
 
 const guides = { SNI: "tls", FQDN: "fqdn", "CNI chaining": "chained", BGP: "load-balancers", "web UI": "ui" };
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
 	"github.com/weirnet/weir/pkg/testutils"
-	"github.com/weirnet/weir/pkg/upkeep"
 	"github.com/weirnet/weir/test/box"
 )
 

@@ -17,9 +17,9 @@ import (
 
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/link"
-	"github.com/weirnet/weir/pkg/datapath/proxynet"
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
+	"github.com/weirnet/weir/pkg/proxy"
 	"github.com/weirnet/weir/pkg/testutils"
-	"github.com/weirnet/weir/pkg/upkeep"
 )
 
 var gateway = netip.MustParseAddr("10.78.0.1")
@@ -150,11 +150,11 @@ func TestB54EveryObjectIsRepairedUnderTraffic(t *testing.T) {
 	require.Equal(t, repairs, n.metric(arrayRepairs), "the change of the bodies is no drift")
 	v.intact = v.state()
 	try(row{upkeep.ProgramArray, "emptied, with L7 bodies", closed, v.empty("calls")},
-		row{upkeep.ProxyLink, "removed", closed, v.script("ip link del " + proxynet.Device)},
-		row{upkeep.ProxyLink, "strict rp_filter", closed, v.script("cd /proc/sys/net/ipv4/conf; echo 0 > all/rp_filter; echo 1 > " + proxynet.Device + "/rp_filter")},
-		row{upkeep.ProxyLink, "address removed", closed, v.script("ip -4 addr flush dev " + proxynet.Device)},
-		row{upkeep.ProxyLink, "filter removed", opens, v.script("tc filter del dev " + proxynet.Device + " ingress")})
-	require.Contains(t, n.sh("tc filter show dev "+proxynet.Device+" ingress"), "weir_from_proxy")
+		row{upkeep.ProxyLink, "removed", closed, v.script("ip link del " + proxy.Device)},
+		row{upkeep.ProxyLink, "strict rp_filter", closed, v.script("cd /proc/sys/net/ipv4/conf; echo 0 > all/rp_filter; echo 1 > " + proxy.Device + "/rp_filter")},
+		row{upkeep.ProxyLink, "address removed", closed, v.script("ip -4 addr flush dev " + proxy.Device)},
+		row{upkeep.ProxyLink, "filter removed", opens, v.script("tc filter del dev " + proxy.Device + " ingress")})
+	require.Contains(t, n.sh("tc filter show dev "+proxy.Device+" ingress"), "weir_from_proxy")
 
 	n.sh("ip link del " + v.other.Interface.HostName)
 	n.until("a deleted link is told", func() bool {

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/pkg/client"
+	"github.com/weirnet/weir/pkg/api/client"
 	"github.com/weirnet/weir/test/box"
 )
 

@@ -21,8 +21,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/internal/service/speaker/files"
-	"github.com/weirnet/weir/internal/service/speaker/plan"
+	"github.com/weirnet/weir/pkg/service/speaker"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
@@ -161,14 +160,14 @@ func (s *speakerSite) stopSpeaker(t *testing.T, n *box.Box, signal syscall.Signa
 
 // gatewayAt returns the gateway that a node's speaker names.
 func (s *speakerSite) gatewayAt(n *box.Box, e *exit) string {
-	status := files.Open[files.Status](speakerDir(n), files.StatusFile)
+	status := speaker.OpenFile[speaker.Status](speakerDir(n), speaker.StatusFile)
 	_, _ = status.Read() // it then names none
 	return status.Content.Gateways[e.group()]
 }
 
 // usualGateway returns the gateway of an exit while all is well, and the other candidate.
 func (s *speakerSite) usualGateway(e *exit) (gateway, standby *box.Box) {
-	if plan.UsualGateway(e.group(), []string{"n2", "n3"}) == "n2" {
+	if speaker.UsualGateway(e.group(), []string{"n2", "n3"}) == "n2" {
 		return s.n2, s.n3
 	}
 	return s.n3, s.n2

@@ -23,8 +23,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/internal/testmode"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
+	"github.com/weirnet/weir/pkg/util/wait"
 	"github.com/weirnet/weir/test/box"
 )
 

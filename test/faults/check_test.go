@@ -13,20 +13,20 @@ import (
 	"slices"
 	"strings"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/link"
-	"github.com/weirnet/weir/pkg/datapath/proxynet"
 	"github.com/weirnet/weir/pkg/datapath/route"
-	"github.com/weirnet/weir/pkg/filesource/lastgood"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/maps/ipcachemap"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
 	"github.com/weirnet/weir/pkg/maps/policymap"
+	"github.com/weirnet/weir/pkg/proxy"
+	"github.com/weirnet/weir/pkg/source/lastgood"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 // kernel holds the open maps of a node.
@@ -349,7 +349,7 @@ func (l *look) network() error {
 	routes, err2 := route.Table(route.MainTable).List()
 	have, want := facts{}, facts{}
 	for _, h := range links {
-		if h.Name != "lo" && h.Name != proxynet.Device && !strings.HasPrefix(h.Name, "out") {
+		if h.Name != "lo" && h.Name != proxy.Device && !strings.HasPrefix(h.Name, "out") {
 			a, err := attach.Query(h.Index)
 			have.add(h.Name, h.Mark.Endpoint, "up:", h.Up, "programs:", a.From != 0 && a.To != 0, err)
 		}

@@ -10,7 +10,7 @@
 //
 // # Neighbours
 //
-// pkg/fault defines the points. The tests build agent, proxy and plugin with the tag "faults" into
+// pkg/util/fault defines the points. The tests build agent, proxy and plugin with the tag "faults" into
 // build/faults, and test/box starts the nodes. Some state files need a DNS server, etcd or an API
 // server: neighbours_test.go.
 //

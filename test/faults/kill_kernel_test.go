@@ -17,9 +17,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/testmode"
-	"github.com/weirnet/weir/pkg/fault"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
+	"github.com/weirnet/weir/pkg/util/fault"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
@@ -42,7 +42,7 @@ func TestReleaseBinariesHaveNoFaultPoints(t *testing.T) {
 		defer file.Close()
 		symbols, err := file.Symbols()
 		require.NoError(t, err)
-		return slices.ContainsFunc(symbols, func(s elf.Symbol) bool { return strings.Contains(s.Name, "weir/pkg/fault.") })
+		return slices.ContainsFunc(symbols, func(s elf.Symbol) bool { return strings.Contains(s.Name, "weir/pkg/util/fault.") })
 	}
 	for _, name := range []string{"weir-agent", "weir-cni", "weir-proxy", "weir", "weir-operator", "weir-relay"} {
 		assert.False(t, hasPoints(box.Binary(t, name)), name)

@@ -20,11 +20,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/pkg/kvstore"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/proxy"
 	"github.com/weirnet/weir/pkg/proxy/wire"
-	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/sharing/kvstore"
+	"github.com/weirnet/weir/pkg/sharing/store"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 

@@ -13,9 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/pkg/endpoint/plan"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
-	"github.com/weirnet/weir/pkg/fault"
+	"github.com/weirnet/weir/pkg/util/fault"
 )
 
 // proxySteps are reached only on a node with a DNS rule.
@@ -30,7 +29,7 @@ func usualSteps() []string {
 			steps = append(steps, name)
 		}
 	}
-	for _, u := range plan.Teardown() {
+	for _, u := range regeneration.Teardown() {
 		steps = append(steps, "undo "+string(u))
 	}
 	return append(steps, "ipcache write", "ipcache delete", "ipcache rejudge", "ipcache expel", "append data/identities.json", "rename data/identities.json",

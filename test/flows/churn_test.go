@@ -16,8 +16,8 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/pkg/client"
-	"github.com/weirnet/weir/pkg/offline/replay"
+	"github.com/weirnet/weir/offline/replay"
+	"github.com/weirnet/weir/pkg/api/client"
 	"github.com/weirnet/weir/test/box"
 )
 

@@ -20,9 +20,9 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/internal/testmode"
-	"github.com/weirnet/weir/pkg/client"
+	"github.com/weirnet/weir/pkg/api/client"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )

@@ -13,9 +13,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	flowv1 "github.com/weirnet/weir/api/flow/v1"
-	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/pkg/hubble/transport"
+	"github.com/weirnet/weir/api/flow/v1"
+	"github.com/weirnet/weir/pkg/flow/transport"
+	"github.com/weirnet/weir/pkg/history"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"

@@ -18,8 +18,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/internal/service/speaker/neighbor"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/speaker/neighbor"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 

@@ -2,6 +2,7 @@ package formats
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"os"
 	"os/exec"
@@ -14,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/stored/formats"
+	"github.com/weirnet/weir/pkg/testutils/formats"
 	"github.com/weirnet/weir/test/box"
 )
 
@@ -146,13 +147,21 @@ func TestReleasedPackagesKeepTheNamesOfTheirJSONFields(t *testing.T) {
 	}
 	releases := box.Releases(t)
 	source := box.FormerSource(t, releases[len(releases)-1])
-	for _, dir := range []string{
-		"cli/lab", "pkg/endpoint", "pkg/filesource/lastgood", "pkg/ipam", "pkg/k8s", "pkg/k8s/v1alpha1", "pkg/policy/types", "pkg/proxy/wire", "pkg/types",
-		"plugins/weir-cni/cmd",
-		"internal/history", "internal/history/copies",
-		"internal/mesh/meshapi", "internal/mesh/paths", "internal/mesh/peers", "internal/mesh/serviceplan",
-		"internal/service/speaker/files", "internal/service/speaker/plan", "internal/service/speaker/rollcall",
+	for released, present := range map[string]string{
+		"cli/lab": "", "pkg/endpoint": "", "pkg/ipam": "", "pkg/k8s": "", "pkg/k8s/v1alpha1": "", "pkg/policy/types": "",
+		"pkg/proxy/wire": "", "pkg/types": "", "plugins/weir-cni/cmd": "",
+
+		"pkg/filesource/lastgood":           "pkg/source/lastgood",
+		"internal/history":                  "pkg/history",
+		"internal/history/copies":           "pkg/history/copies",
+		"internal/mesh/meshapi":             "pkg/mesh/meshapi",
+		"internal/mesh/paths":               "pkg/mesh/peers",
+		"internal/mesh/peers":               "pkg/mesh/peers",
+		"internal/mesh/serviceplan":         "operator/mesh/services",
+		"internal/service/speaker/files":    "pkg/service/speaker",
+		"internal/service/speaker/plan":     "pkg/service/speaker",
+		"internal/service/speaker/rollcall": "speaker/gossip",
 	} {
-		assert.Subset(t, fields(box.Tree(t, dir)), fields(filepath.Join(source, dir)), dir)
+		assert.Subset(t, fields(box.Tree(t, cmp.Or(present, released))), fields(filepath.Join(source, released)), released)
 	}
 }

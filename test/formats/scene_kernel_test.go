@@ -19,9 +19,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/internal/stored/formats"
-	"github.com/weirnet/weir/pkg/client"
+	"github.com/weirnet/weir/pkg/api/client"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/formats"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
@@ -116,8 +116,7 @@ func programs(t *testing.T) string {
 	build := exec.CommandContext(t.Context(), "sh", "-ec", `cp "$1/real/weir" "$1/real/weir-agent" "$1/real/weir-proxy" "$1/weir-cni" "$0"
 		go build -buildvcs=false -o "$0/weir-operator" ./operator
 		go build -buildvcs=false -o "$0/weir-relay" ./relay
-		go build -buildvcs=false -o "$0/weir-speaker" ./cmd/weir-speaker
-		go build -buildvcs=false -o "$0/weir-agent-etcd" ./daemon/etcd`, bin, box.FormerBinaries(t, *release))
+		go build -buildvcs=false -o "$0/weir-speaker" ./cmd/weir-speaker`, bin, box.FormerBinaries(t, *release))
 	build.Dir = box.FormerSource(t, *release)
 	box.Must(t, build)
 	return bin

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/pkg/datapath/netfilter"
+	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 )
@@ -32,7 +32,7 @@ func TestDeniedConnectionsFromBetweenBootAndStartAreReset(t *testing.T) {
 	good := slices.Concat(dial(t, out, node, web), dial(t, node, out, ssh), dial(t, node, node, ssh), dial(t, node, out, lab.Port{Proto: ssh.Proto, Port: 2222}))
 	var ofAgent net.Conn
 	require.NoError(t, node.ns.Do(func() (err error) {
-		ofAgent, err = netfilter.Dial(t.Context(), "tcp", netip.AddrPortFrom(out.addrs[0], web.Port).String())
+		ofAgent, err = attach.DialAsAgent(t.Context(), "tcp", netip.AddrPortFrom(out.addrs[0], web.Port).String())
 		return err
 	}))
 	t.Cleanup(func() { _ = ofAgent.Close() })

@@ -22,12 +22,12 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/bpf"
-	"github.com/weirnet/weir/pkg/datapath/netfilter"
+	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/hostpolicy"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 	"github.com/weirnet/weir/test/box"
 )
 
@@ -109,7 +109,7 @@ func (s *single) denyAllKeepsTheBuiltInRule() {
 	for _, store := range s.out.addrs {
 		var c net.Conn
 		require.NoError(t, s.node.ns.Do(func() (err error) {
-			c, err = netfilter.Dial(t.Context(), "tcp", netip.AddrPortFrom(store, web.Port).String())
+			c, err = attach.DialAsAgent(t.Context(), "tcp", netip.AddrPortFrom(store, web.Port).String())
 			return err
 		}))
 		require.NoError(t, echo(1, c), "a connection of the agent")

@@ -12,20 +12,20 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	flowv1 "github.com/weirnet/weir/api/flow/v1"
-	"github.com/weirnet/weir/cli/folder"
+	"github.com/weirnet/weir/api/flow/v1"
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/internal/offline/staged"
-	"github.com/weirnet/weir/pkg/filesource"
+	"github.com/weirnet/weir/cli/ui"
+	"github.com/weirnet/weir/offline/folder"
+	"github.com/weirnet/weir/offline/staged"
 	"github.com/weirnet/weir/pkg/flow"
-	"github.com/weirnet/weir/pkg/hubble/ring"
-	"github.com/weirnet/weir/pkg/hubble/server"
-	"github.com/weirnet/weir/pkg/hubble/transport"
+	"github.com/weirnet/weir/pkg/flow/ring"
+	"github.com/weirnet/weir/pkg/flow/server"
+	"github.com/weirnet/weir/pkg/flow/transport"
+	"github.com/weirnet/weir/pkg/history"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/ui"
+	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 // policyFolder is judged in a cluster without policies.

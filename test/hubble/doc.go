@@ -2,7 +2,7 @@
 //
 // # What
 //
-// A relay over three nodes with mutual TLS, and the scripts pkg/ui/*.test.js in Chromium.
+// A relay over three nodes with mutual TLS, and the scripts cli/ui/*.test.js in Chromium.
 // states.test.js compares the page with packets on two nodes; RAPID_SEED chooses its changes.
 //
 // # Neighbours

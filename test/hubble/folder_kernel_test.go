@@ -10,12 +10,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/flow"
-	"github.com/weirnet/weir/pkg/hubble/server"
-	"github.com/weirnet/weir/pkg/hubble/transport"
+	"github.com/weirnet/weir/pkg/flow/server"
+	"github.com/weirnet/weir/pkg/flow/transport"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 	"github.com/weirnet/weir/test/box"
 )
 
@@ -39,7 +39,7 @@ func (withOnePolicy) Policies() []*policytypes.Policy {
 
 func TestThePageOfADirectoryAndTheEditorInChromium(t *testing.T) {
 	const browser = "chromium-headless-shell"
-	env := testutils.Kernel(t, testutils.Tool(browser), testutils.Tool("node"), testutils.File("../../pkg/ui/node_modules/playwright-core"))
+	env := testutils.Kernel(t, testutils.Tool(browser), testutils.Tool("node"), testutils.File("../../cli/ui/node_modules/playwright-core"))
 	ns := lab.Netns(env.Path())
 
 	const pod = "---\n{apiVersion: v1, kind: Pod, metadata: {name: db, namespace: t}}\n"
@@ -60,5 +60,5 @@ func TestThePageOfADirectoryAndTheEditorInChromium(t *testing.T) {
 	}
 	path, err := exec.LookPath(browser)
 	require.NoError(t, err)
-	t.Log(run(t, ns, "node", "../../pkg/ui/folder.test.js", path, box.Binary(t, "weir"), shown, directory, editor.URL, strconv.Itoa(seeds)))
+	t.Log(run(t, ns, "node", "../../cli/ui/folder.test.js", path, box.Binary(t, "weir"), shown, directory, editor.URL, strconv.Itoa(seeds)))
 }

@@ -16,21 +16,20 @@ import (
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
-	flowv1 "github.com/weirnet/weir/api/flow/v1"
+	"github.com/weirnet/weir/api/flow/v1"
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/internal/history"
+	"github.com/weirnet/weir/cli/ui"
 	"github.com/weirnet/weir/pkg/flow"
-	"github.com/weirnet/weir/pkg/flow/wire"
-	"github.com/weirnet/weir/pkg/hubble/server"
-	"github.com/weirnet/weir/pkg/hubble/transport"
+	"github.com/weirnet/weir/pkg/flow/server"
+	"github.com/weirnet/weir/pkg/flow/transport"
+	"github.com/weirnet/weir/pkg/history"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/testutils"
-	"github.com/weirnet/weir/pkg/ui"
 )
 
 func TestTheMapIsLegibleInChromium(t *testing.T) {
 	const browser = "chromium-headless-shell"
-	env := testutils.Kernel(t, testutils.Tool(browser), testutils.Tool("node"), testutils.File("../../pkg/ui/node_modules/playwright-core"))
+	env := testutils.Kernel(t, testutils.Tool(browser), testutils.Tool("node"), testutils.File("../../cli/ui/node_modules/playwright-core"))
 	ns := lab.Netns(env.Path())
 	serve := func(record *history.Record, open ...string) string {
 		services := func(agent *server.Server) transport.Services { return recordedCluster{agent, record, open} }
@@ -48,7 +47,7 @@ func TestTheMapIsLegibleInChromium(t *testing.T) {
 
 	path, err := exec.LookPath(browser)
 	require.NoError(t, err)
-	t.Log(run(t, ns, "node", "../../pkg/ui/layout.test.js", path, recorded, month, store, forty))
+	t.Log(run(t, ns, "node", "../../cli/ui/layout.test.js", path, recorded, month, store, forty))
 }
 
 // recordedCluster answers for the nodes of a record. One policy isolates all its pods, except those whose names begin like one of open.
@@ -129,7 +128,7 @@ func recordOfCalls(t *testing.T, path string) *history.Record {
 	now := time.Now().Add(time.Minute)
 	record := &history.Record{Until: now, Nodes: []history.Coverage{{Node: "n1", Watched: []history.Interval{{From: now.Add(-time.Hour), To: now}}}}}
 	add := func(f flow.Flow, viaService bool) {
-		row, _ := history.RowOf(new(wire.Event(&f)), func(string) bool { return false })
+		row, _ := history.RowOf(new(flow.ToEvent(&f)), func(string) bool { return false })
 		row.ViaService = viaService
 		record.Add(row)
 	}

@@ -19,15 +19,15 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/pkg/drop"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/flow"
-	"github.com/weirnet/weir/pkg/hubble/ring"
-	"github.com/weirnet/weir/pkg/hubble/server"
-	"github.com/weirnet/weir/pkg/hubble/transport"
+	"github.com/weirnet/weir/pkg/flow/drop"
+	"github.com/weirnet/weir/pkg/flow/ring"
+	"github.com/weirnet/weir/pkg/flow/server"
+	"github.com/weirnet/weir/pkg/flow/transport"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/policy/target"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/target"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/why"
@@ -35,7 +35,7 @@ import (
 
 func TestTheMapOfLargeClustersAndAFolderInChromium(t *testing.T) {
 	const browser = "chromium-headless-shell"
-	env := testutils.Kernel(t, testutils.Tool(browser), testutils.Tool("node"), testutils.File("../../pkg/ui/node_modules/playwright-core"))
+	env := testutils.Kernel(t, testutils.Tool(browser), testutils.Tool("node"), testutils.File("../../cli/ui/node_modules/playwright-core"))
 	ns := lab.Netns(env.Path())
 	text, err := os.ReadFile("testdata/pairs.txt")
 	require.NoError(t, err)
@@ -67,7 +67,7 @@ func TestTheMapOfLargeClustersAndAFolderInChromium(t *testing.T) {
 	require.NoError(t, os.WriteFile(dir+"/sites.json", sites, 0o600))
 	path, err := exec.LookPath(browser)
 	require.NoError(t, err)
-	t.Log(run(t, ns, "node", "../../pkg/ui/map.test.js", path, dir+"/sites.json"))
+	t.Log(run(t, ns, "node", "../../cli/ui/map.test.js", path, dir+"/sites.json"))
 }
 
 // site is a running page, with the pairs of workloads or the folder that it shows.

@@ -11,13 +11,12 @@ import (
 
 	"connectrpc.com/connect"
 
-	flowv1 "github.com/weirnet/weir/api/flow/v1"
+	"github.com/weirnet/weir/api/flow/v1"
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/internal/history"
 	"github.com/weirnet/weir/pkg/flow"
-	"github.com/weirnet/weir/pkg/flow/wire"
-	"github.com/weirnet/weir/pkg/hubble/server"
-	"github.com/weirnet/weir/pkg/hubble/transport"
+	"github.com/weirnet/weir/pkg/flow/server"
+	"github.com/weirnet/weir/pkg/flow/transport"
+	"github.com/weirnet/weir/pkg/history"
 	"github.com/weirnet/weir/pkg/identity"
 )
 
@@ -39,7 +38,7 @@ func (h withHistory) GetHistory(_ context.Context, q *flowv1.GetHistoryRequest, 
 		r.Since = q.Since.AsTime()
 	}
 	for _, f := range h.flows {
-		row, _ := history.RowOf(new(wire.Event(&f)), func(string) bool { return false })
+		row, _ := history.RowOf(new(flow.ToEvent(&f)), func(string) bool { return false })
 		if row.Open = q.Open && f.Flags.Has(flow.Midstream); row.Open {
 			row.Last = now
 		}

@@ -15,13 +15,13 @@ import (
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
-	flowv1 "github.com/weirnet/weir/api/flow/v1"
-	observerpb "github.com/weirnet/weir/api/hubble/observer"
+	"github.com/weirnet/weir/api/flow/v1"
+	"github.com/weirnet/weir/api/hubble/observer"
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/flow"
-	"github.com/weirnet/weir/pkg/hubble/transport"
-	"github.com/weirnet/weir/pkg/hubble/wire"
+	"github.com/weirnet/weir/pkg/flow/transport"
+	"github.com/weirnet/weir/pkg/flow/wire"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/types"
@@ -30,7 +30,7 @@ import (
 
 func TestStep7ThePageInChromium(t *testing.T) {
 	const browser = "chromium-headless-shell"
-	env := testutils.Kernel(t, testutils.Tool(browser), testutils.Tool("node"), testutils.Tool("ping"), testutils.File("../../pkg/ui/node_modules/playwright-core"))
+	env := testutils.Kernel(t, testutils.Tool(browser), testutils.Tool("node"), testutils.Tool("ping"), testutils.File("../../cli/ui/node_modules/playwright-core"))
 	ns := lab.Netns(env.Path())
 	dir, err := os.MkdirTemp("/run", "weir-page-")
 	require.NoError(t, err)
@@ -50,7 +50,7 @@ func TestStep7ThePageInChromium(t *testing.T) {
 
 	path, err := exec.LookPath(browser)
 	require.NoError(t, err)
-	t.Log(run(t, ns, "node", "../../pkg/ui/browser.test.js", path, shop, relayed.url(), flooded.url()))
+	t.Log(run(t, ns, "node", "../../cli/ui/browser.test.js", path, shop, relayed.url(), flooded.url()))
 	require.NoError(t, demo.stop())
 	left, _ := filepath.Glob(dir + "/lab*")
 	require.Empty(t, left)

@@ -17,8 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/internal/history/store"
+	"github.com/weirnet/weir/pkg/history"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 )
@@ -87,9 +86,9 @@ func TestAJobAndAnIdleConnectionSurviveAFloodARestartAndAReboot(t *testing.T) {
 	require.NoError(t, b.StartReady(box.WaitReady))
 	require.Empty(t, requireRows(" open"), "the events have waited in the kernel")
 
-	volume := store.Store{Dir: t.TempDir()}
+	volume := history.Store{Dir: t.TempDir()}
 	relay := background(t, b.Node(), "weir-relay", "--peer=box=unix://"+b.Dir()+"/run/hubble.sock", "--node-timeout=1m", "--history-dir="+volume.Dir)
-	b.Eventually("the relay saves", func() bool { _, err := os.Stat(filepath.Join(volume.Dir, store.FileName)); return err == nil })
+	b.Eventually("the relay saves", func() bool { _, err := os.Stat(filepath.Join(volume.Dir, history.FileName)); return err == nil })
 	require.NoError(t, relay.stop())
 	kept, err := volume.Load(history.Read)
 	require.NoError(t, err)

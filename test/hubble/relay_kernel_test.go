@@ -12,7 +12,7 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/pkg/hubble/transport"
+	"github.com/weirnet/weir/pkg/flow/transport"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 )

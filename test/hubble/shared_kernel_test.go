@@ -13,11 +13,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	flowv1 "github.com/weirnet/weir/api/flow/v1"
+	"github.com/weirnet/weir/api/flow/v1"
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/pkg/hubble/transport"
+	"github.com/weirnet/weir/cli/ui"
+	"github.com/weirnet/weir/pkg/flow/transport"
 	"github.com/weirnet/weir/pkg/testutils"
-	"github.com/weirnet/weir/pkg/ui"
 )
 
 // loginProxy is the proxy that shared.test.js expects. It sends nothing before the whole answer is there.
@@ -45,7 +45,7 @@ func loginProxy(page http.Handler) http.HandlerFunc {
 
 func TestTheSharedPageInChromiumBehindAProxy(t *testing.T) {
 	const browser = "chromium-headless-shell"
-	env := testutils.Kernel(t, testutils.Tool(browser), testutils.Tool("node"), testutils.File("../../pkg/ui/node_modules/playwright-core"))
+	env := testutils.Kernel(t, testutils.Tool(browser), testutils.Tool("node"), testutils.File("../../cli/ui/node_modules/playwright-core"))
 	ns := lab.Netns(env.Path())
 
 	socket := filepath.Join(t.TempDir(), "flood.sock")
@@ -68,5 +68,5 @@ func TestTheSharedPageInChromiumBehindAProxy(t *testing.T) {
 
 	path, err := exec.LookPath(browser)
 	require.NoError(t, err)
-	t.Log(run(t, ns, "node", "../../pkg/ui/shared.test.js", path, proxy.Listener.Addr().String()))
+	t.Log(run(t, ns, "node", "../../cli/ui/shared.test.js", path, proxy.Listener.Addr().String()))
 }

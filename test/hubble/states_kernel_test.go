@@ -15,7 +15,7 @@ import (
 func TestThePageShowsWhatThePacketsGetOnTwoNodes(t *testing.T) {
 	const browser = "chromium-headless-shell"
 	env := testutils.Kernel(t, testutils.Tool(browser), testutils.Tool("node"), testutils.Tool("curl"), testutils.Tool("dig"),
-		testutils.File("../../pkg/ui/node_modules/playwright-core"))
+		testutils.File("../../cli/ui/node_modules/playwright-core"))
 	ns := lab.Netns(env.Path())
 	weir := box.Binary(t, "weir")
 
@@ -39,5 +39,5 @@ func TestThePageShowsWhatThePacketsGetOnTwoNodes(t *testing.T) {
 
 	path, err := exec.LookPath(browser)
 	require.NoError(t, err)
-	t.Log(run(t, ns, "node", "../../pkg/ui/states.test.js", path, weir, dir, relayed.url(), ofClientNode.url()))
+	t.Log(run(t, ns, "node", "../../cli/ui/states.test.js", path, weir, dir, relayed.url(), ofClientNode.url()))
 }

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/bpf"
-	"github.com/weirnet/weir/internal/linux"
+	"github.com/weirnet/weir/pkg/bpf/linux"
 )
 
 func main() {

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/internal/objects"
+	"github.com/weirnet/weir/pkg/source/objects"
 )
 
 // newNodeWorkloads has the clients, and three pods that wait for node3. Only friend may call the two of app=db.

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/internal/service/speaker/plan"
+	"github.com/weirnet/weir/pkg/service/speaker"
 	"github.com/weirnet/weir/test/box"
 )
 
@@ -36,7 +36,7 @@ func TestEgressGuide(t *testing.T) {
 
 	// The node that can be cut off must be the first choice.
 	address := netip.MustParseAddr("192.0.2.80")
-	for plan.UsualGateway(address.String(), []string{"node1", "node2"}) != "node2" {
+	for speaker.UsualGateway(address.String(), []string{"node1", "node2"}) != "node2" {
 		address = address.Next()
 	}
 	toCluster := strings.NewReplacer("198.51.100.80", address.String(), "n2", "node2", "bank.yaml", c.reports+"/bank.yaml")

@@ -172,7 +172,7 @@ func (c uiCluster) startProxy(p proxyPod) string {
 
 func (c uiCluster) browse(proxy string) {
 	c.eventually(throughProxy(proxy) + " | grep node1")
-	c.t.Log(c.must(`SCREENSHOTS=$REPORTS node pkg/ui/shared.test.js "$(command -v chromium-headless-shell)" ` + proxy + " cluster"))
+	c.t.Log(c.must(`SCREENSHOTS=$REPORTS node cli/ui/shared.test.js "$(command -v chromium-headless-shell)" ` + proxy + " cluster"))
 }
 
 func (c uiCluster) checkPortForward() {

@@ -18,7 +18,7 @@ func TestUIFromALaptop(t *testing.T) {
 	browse := func(flags, part string) {
 		t.Log(c.must(`log="$REPORTS/ui-` + part + `.log"; bin/weir ui --live ` + flags + ` >"$log" 2>&1 & trap "kill $!" EXIT
 			until page=$(grep -so 'http://[^ ]*' "$log"); do kill -0 $!; sleep 0.2; done
-			SCREENSHOTS=$REPORTS node pkg/ui/laptop.test.js "$(command -v chromium-headless-shell)" "$page" ` + part))
+			SCREENSHOTS=$REPORTS node cli/ui/laptop.test.js "$(command -v chromium-headless-shell)" "$page" ` + part))
 	}
 	browse("", "outcomes")
 	browse("", "ends")

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/pkg/proxy/socket"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/proxy/socket"
 	"github.com/weirnet/weir/test/box"
 )
 

@@ -15,7 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/cli/probe"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/maps/flowmap"
@@ -198,7 +197,7 @@ func (w *world) probes(t *testing.T) {
 		for _, to := range []netip.AddrPort{at(w.near, 0, portBoth), at(w.far, 0, portIngress), at(w.near, 0, portHost)} {
 			r = append(r, lab.Result{From: lab.Source{Netns: w.client.Netns}, Flow: lab.Flow{Proto: types.ProtoTCP, Src: at(w.client, 0, 0), Dst: to}})
 		}
-		_, err := probe.Send(t.Context(), w.Agents(), r, lab.ProbeOptions{})
+		_, err := lab.Send(t.Context(), w.Agents(), r, lab.ProbeOptions{})
 		if err == nil && (!r[0].Passed || !r[1].Proxied || r[2].Passed) {
 			return fmt.Errorf("results: %+v", r)
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/pkg/proxy/socket"
+	"github.com/weirnet/weir/proxy/socket"
 )
 
 const speedRelay = "WEIR_SPEED_RELAY"

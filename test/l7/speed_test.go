@@ -21,7 +21,7 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/pkg/proxy/socket"
+	"github.com/weirnet/weir/proxy/socket"
 )
 
 const (

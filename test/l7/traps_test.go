@@ -22,9 +22,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/cli/probe"
-	"github.com/weirnet/weir/pkg/proxy/socket"
 	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/proxy/socket"
 )
 
 // queriesFromOnePort sends 1,000 queries in bursts. A socket of the proxy that is connected to
@@ -173,7 +172,7 @@ func (w *world) overlongPath(t *testing.T) {
 
 // rogueProxy dials from the proxy's namespace as the proxy does, but to a denied port.
 func (w *world) rogueProxy(t *testing.T) {
-	events, err := probe.Follow(t.Context(), w.n1.Agent)
+	events, err := lab.Follow(t.Context(), w.n1.Agent)
 	require.NoError(t, err)
 	defer events.Stop()
 	for f, outside := range w.outside.Addresses {

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/testterm"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 )
 
 var updateAnswers = flag.Bool("update", false, "write testdata/answers.txt anew")
@@ -99,14 +99,14 @@ func (s *enforced) answerOnScreen(t *testing.T, command string) string {
 	defer cancel()
 
 	cmd := s.command(ctx, "cd answers; rm -rf suggested; NO_COLOR=1 TZ=UTC "+command)
-	screen := testterm.Screen(t, 100, func(terminal *os.File) {
+	screen := testmode.Screen(t, 100, func(terminal *os.File) {
 		cmd.Stdout, cmd.Stderr = terminal, terminal
 		_ = cmd.Run() // the exit code is part of the answer
 	})
 	for line := range strings.Lines(screen) {
 		assert.LessOrEqual(t, len(strings.TrimSuffix(line, "\n")), 100, "%s prints a long line: %s", command, line)
 	}
-	assert.Empty(t, testterm.HardToRead(screen), command)
+	assert.Empty(t, testmode.HardToRead(screen), command)
 	for _, part := range varying {
 		screen = regexp.MustCompile(part[0]).ReplaceAllString(screen, part[1])
 	}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/internal/history/copies"
+	"github.com/weirnet/weir/pkg/history"
+	"github.com/weirnet/weir/pkg/history/copies"
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/kube/apiserver"

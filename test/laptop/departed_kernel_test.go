@@ -14,10 +14,10 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/client-go/dynamic"
 
-	"github.com/weirnet/weir/internal/history"
-	"github.com/weirnet/weir/internal/history/copies"
-	"github.com/weirnet/weir/internal/history/copies/keeper"
 	"github.com/weirnet/weir/operator/crds"
+	keeper "github.com/weirnet/weir/operator/history"
+	"github.com/weirnet/weir/pkg/history"
+	"github.com/weirnet/weir/pkg/history/copies"
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	rest "github.com/weirnet/weir/pkg/client"
+	rest "github.com/weirnet/weir/pkg/api/client"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/fakekubelet"
 )

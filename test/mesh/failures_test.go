@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/mesh/meshapi"
-	"github.com/weirnet/weir/pkg/store"
+	"github.com/weirnet/weir/pkg/mesh/meshapi"
+	"github.com/weirnet/weir/pkg/sharing/store"
 )
 
 // slowSteps need two nodes in each cluster.

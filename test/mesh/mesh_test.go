@@ -15,10 +15,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/internal/mesh/meshapi"
-	"github.com/weirnet/weir/internal/mesh/peers"
-	"github.com/weirnet/weir/internal/testmode"
+	"github.com/weirnet/weir/pkg/mesh/meshapi"
+	"github.com/weirnet/weir/pkg/mesh/peers"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 	"github.com/weirnet/weir/test/box"
 )
 

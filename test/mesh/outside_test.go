@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/weirnet/weir/internal/outside"
+	"github.com/weirnet/weir/pkg/node/outside"
 	"github.com/weirnet/weir/pkg/testutils"
 )
 

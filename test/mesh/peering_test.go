@@ -12,7 +12,7 @@ import (
 	authenticationv1 "k8s.io/api/authentication/v1"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/mesh/meshapi"
+	"github.com/weirnet/weir/pkg/mesh/meshapi"
 	"github.com/weirnet/weir/test/box"
 )
 

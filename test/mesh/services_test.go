@@ -18,7 +18,7 @@ import (
 	mcs "sigs.k8s.io/mcs-api/pkg/apis/v1beta1"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/internal/mesh/meshapi"
+	"github.com/weirnet/weir/pkg/mesh/meshapi"
 )
 
 const (

@@ -19,7 +19,6 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/cli/probe"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/maps/ipcachemap"
 	"github.com/weirnet/weir/pkg/testutils"
@@ -247,7 +246,7 @@ func TestB08_ThePodBehindAServiceIsJudged(t *testing.T) {
 				want, behind = c.tcp, netip.AddrPortFrom(dns.Addrs[i/2], 80)
 			}
 			denied := slices.ContainsFunc(events, func(e gen.Event) bool {
-				f, ok := probe.FlowOf(e)
+				f, ok := lab.FlowOf(e)
 				return ok && f.Proto == r.Flow.Proto && f.Dst == behind && e.Verdict == gen.VerdictDeny && e.Rule.Kind == gen.RuleDefaultDeny
 			})
 			if (r.Err == nil) != want || denied == want {

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirnet/weir/pkg/offline/casefile"
+	"github.com/weirnet/weir/offline/casefile"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/cases"
 )

@@ -15,10 +15,9 @@ import (
 	"github.com/gopacket/gopacket/layers"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/cli/probe"
-	"github.com/weirnet/weir/pkg/client"
-	"github.com/weirnet/weir/pkg/offline/casefile"
-	"github.com/weirnet/weir/pkg/offline/simulate"
+	"github.com/weirnet/weir/offline/casefile"
+	"github.com/weirnet/weir/offline/simulate"
+	"github.com/weirnet/weir/pkg/api/client"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/test/box"
@@ -127,7 +126,7 @@ func (w *liveWorld) play(c casefile.Case) (asked int, wrong []string) {
 			Proto: cell.Probe.Proto, Src: netip.AddrPortFrom(from.Addrs[0], 0), Dst: netip.AddrPortFrom(to.Addrs[0], cell.Probe.Port)}}
 	}
 	w.inits.reset() // an earlier case may have drawn the same source ports
-	denials, err := probe.Send(w.t.Context(), []*client.Client{w.Agent}, results, lab.ProbeOptions{Timeout: time.Second, Parallel: 96})
+	denials, err := lab.Send(w.t.Context(), []*client.Client{w.Agent}, results, lab.ProbeOptions{Timeout: time.Second, Parallel: 96})
 	if err != nil {
 		w.t.Fatal(err)
 	}

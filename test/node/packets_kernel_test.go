@@ -13,8 +13,7 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/cli/probe"
-	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/flow/drop"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/types"
@@ -57,7 +56,7 @@ func TestB25_OneDirectionDoesNotIsolateTheOther(t *testing.T) {
 	}
 	told := 0
 	for _, e := range stop() {
-		f, ok := probe.FlowOf(e)
+		f, ok := lab.FlowOf(e)
 		if !ok || !f.Proto.HasPorts() {
 			continue
 		}
@@ -177,10 +176,10 @@ func TestB27_ErrorsOfLiveFlowsPassAndPingDoesNot(t *testing.T) {
 			if len(denied) != 2 {
 				t.Fatalf("%s: %d denials of ICMP are told, want the ping's and the forged error's: %+v", src, len(denied), denied)
 			}
-			if f, _ := probe.FlowOf(denied[0]); f.Dst.Addr() != dst || denied[0].Direction != gen.DirectionEgress || denied[0].IcmpType != request {
+			if f, _ := lab.FlowOf(denied[0]); f.Dst.Addr() != dst || denied[0].Direction != gen.DirectionEgress || denied[0].IcmpType != request {
 				t.Errorf("%s: the ping is told as %+v", src, denied[0])
 			}
-			if f, _ := probe.FlowOf(denied[1]); f.Dst.Addr() != src || denied[1].Reason != reason || denied[1].Direction != gen.DirectionIngress {
+			if f, _ := lab.FlowOf(denied[1]); f.Dst.Addr() != src || denied[1].Reason != reason || denied[1].Direction != gen.DirectionIngress {
 				t.Errorf("%s: the forged error is told as %+v", src, denied[1])
 			}
 		}

@@ -19,10 +19,9 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/cli/probe"
+	"github.com/weirnet/weir/pkg/api/client"
 	"github.com/weirnet/weir/pkg/bpf"
-	"github.com/weirnet/weir/pkg/client"
-	"github.com/weirnet/weir/pkg/drop"
+	"github.com/weirnet/weir/pkg/flow/drop"
 	"github.com/weirnet/weir/pkg/maps/metricsmap"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/test/box"
@@ -344,7 +343,7 @@ func drops(t *testing.T, b *box.Box) map[drop.Reason][2]uint64 {
 // follow starts to record events and returns how to end that.
 func follow(t *testing.T, b *box.Box) (stop func() []gen.Event) {
 	t.Helper()
-	rec, err := probe.Follow(t.Context(), b.Agent)
+	rec, err := lab.Follow(t.Context(), b.Agent)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -361,7 +360,7 @@ func follow(t *testing.T, b *box.Box) (stop func() []gen.Event) {
 // denialsOf are the events that deny a packet of a protocol.
 func denialsOf(events []gen.Event, proto types.Proto) []gen.Event {
 	return slices.DeleteFunc(events, func(e gen.Event) bool {
-		f, ok := probe.FlowOf(e)
+		f, ok := lab.FlowOf(e)
 		return !ok || e.Verdict != gen.VerdictDeny || f.Proto != proto
 	})
 }
@@ -369,7 +368,7 @@ func denialsOf(events []gen.Event, proto types.Proto) []gen.Event {
 // denials are the events that deny a packet of a 5-tuple.
 func denials(events []gen.Event, f lab.Flow) (out []gen.Event) {
 	for _, e := range events {
-		if got, ok := probe.FlowOf(e); ok && got == f && e.Verdict == gen.VerdictDeny {
+		if got, ok := lab.FlowOf(e); ok && got == f && e.Verdict == gen.VerdictDeny {
 			out = append(out, e)
 		}
 	}
@@ -391,7 +390,7 @@ func letters(t *testing.T, b *box.Box, from lab.Source, name string, to []netip.
 			}
 		}
 	}
-	denials, err := probe.Send(t.Context(), []*client.Client{b.Agent}, results, lab.ProbeOptions{})
+	denials, err := lab.Send(t.Context(), []*client.Client{b.Agent}, results, lab.ProbeOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/cli/probe"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/testutils"
@@ -263,7 +262,7 @@ func echoes(t *testing.T, b *box.Box, when string, pod, ext *icmpEnd, id uint16)
 		})
 	}
 	ping(1)
-	rec, err := probe.Follow(t.Context(), b.Agent)
+	rec, err := lab.Follow(t.Context(), b.Agent)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -297,7 +296,7 @@ func echoes(t *testing.T, b *box.Box, when string, pod, ext *icmpEnd, id uint16)
 		t.Errorf("%s: a reply to nothing arrived", when)
 	}
 	if !slices.ContainsFunc(events, func(e gen.Event) bool {
-		f, ok := probe.FlowOf(e)
+		f, ok := lab.FlowOf(e)
 		return ok && f == flow && e.Verdict == gen.VerdictDeny && e.Direction == "ingress" && e.IcmpType == ext.kind(false) && e.Rule.Kind == gen.RuleDefaultDeny
 	}) {
 		t.Errorf("%s: no event tells that the default deny of ingress stopped the request: %+v", when, events)

@@ -16,8 +16,7 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/cli/probe"
-	"github.com/weirnet/weir/pkg/client"
+	"github.com/weirnet/weir/pkg/api/client"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/types"
@@ -124,11 +123,11 @@ func verdicts(t *testing.T, b *box.Box, when string, cells ...cell) {
 			}
 		}
 	}
-	rec, err := probe.Follow(t.Context(), b.Agent)
+	rec, err := lab.Follow(t.Context(), b.Agent)
 	if err != nil {
 		t.Fatal(err)
 	}
-	denials, err := probe.Send(t.Context(), []*client.Client{b.Agent}, results, lab.ProbeOptions{})
+	denials, err := lab.Send(t.Context(), []*client.Client{b.Agent}, results, lab.ProbeOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -143,7 +142,7 @@ func verdicts(t *testing.T, b *box.Box, when string, cells ...cell) {
 			continue
 		}
 		if c.by != "" && !slices.ContainsFunc(events, func(e gen.Event) bool {
-			f, ok := probe.FlowOf(e)
+			f, ok := lab.FlowOf(e)
 			return ok && f == r.Flow && e.Rule.Kind == c.by && (c.who == 0 || e.Source.Identity == c.who)
 		}) {
 			t.Errorf("%s: %s -> %s (%s): no event names a rule of kind %q and source identity %d", when, c.from.Name, c.to.Name, r.Flow.Dst, c.by, c.who)

@@ -12,7 +12,6 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/cli/probe"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 )
@@ -170,7 +169,7 @@ func TestICMPTypesAreOpenedByName(t *testing.T) {
 // be the one wanted and show the policy's log value where a rule allows.
 func sends(t *testing.T, b *box.Box, when string, from, to *icmpEnd, m echo, may bool) {
 	t.Helper()
-	rec, err := probe.Follow(t.Context(), b.Agent)
+	rec, err := lab.Follow(t.Context(), b.Agent)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,6 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/cli/probe"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/testutils"
@@ -118,7 +117,7 @@ func (c *changing) settled() {
 // follow records events. stop waits for the event of a last, denied datagram, so the earlier
 // events have arrived.
 func (c *changing) follow() (stop func() []gen.Event) {
-	rec, err := probe.Follow(c.t.Context(), c.Agent)
+	rec, err := lab.Follow(c.t.Context(), c.Agent)
 	require.NoError(c.t, err)
 	last := lab.Flow{Proto: types.ProtoUDP, Src: netip.AddrPortFrom(c.web.Addresses[0], 12), Dst: netip.AddrPortFrom(c.client.Addresses[0], uint16(c.sized))}
 	return func() []gen.Event {
@@ -186,7 +185,7 @@ func TestOtherSizesOfFlowsAndEventsLoseNothing(t *testing.T) {
 		last := c.fresh.next.Load()
 		told := map[uint16]map[gen.Direction]int{}
 		for _, e := range stop() {
-			if f, ok := probe.FlowOf(e); ok && f.Dst.Port() == 7 {
+			if f, ok := lab.FlowOf(e); ok && f.Dst.Port() == 7 {
 				if told[f.Src.Port()] == nil {
 					told[f.Src.Port()] = map[gen.Direction]int{}
 				}

@@ -15,8 +15,7 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/cli/probe"
-	"github.com/weirnet/weir/pkg/client"
+	"github.com/weirnet/weir/pkg/api/client"
 	"github.com/weirnet/weir/pkg/types"
 )
 
@@ -85,7 +84,7 @@ func (d *denialLog) add(e gen.Event) error {
 	if e.Type == gen.EventLost {
 		d.lost += e.Lost
 	}
-	flow, ok := probe.FlowOf(e)
+	flow, ok := lab.FlowOf(e)
 	if !ok || e.Verdict != gen.VerdictDeny {
 		return nil
 	}

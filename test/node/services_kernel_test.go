@@ -16,7 +16,6 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/cli/probe"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/test/box"
@@ -104,7 +103,7 @@ func TestAServiceFollowsItsBackendsAndOutlivesTheAgent(t *testing.T) {
 	}
 	// The ring is polled, so the refusals from before the backend came may still arrive.
 	denied := slices.DeleteFunc(denialsOf(events(), types.ProtoTCP), func(e gen.Event) bool {
-		f, _ := probe.FlowOf(e)
+		f, _ := lab.FlowOf(e)
 		return e.Reason == "no-service-backend" && slices.Contains(client.Addresses, f.Src.Addr())
 	})
 	require.NotEmpty(t, denied)

@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/internal/testmode"
 	"github.com/weirnet/weir/pkg/datapath/link"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 )
 
 // Every file of state, damaged in every way (WEIR_SOAK) or in some: the agent starts,

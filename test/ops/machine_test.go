@@ -15,7 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/pkg/datapath/cgroup"
+	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
 )
@@ -30,7 +30,7 @@ type machine struct {
 
 func boot(t *testing.T) *machine {
 	m := &machine{t: t, dir: t.TempDir()}
-	top, err := cgroup.Find("/sys/fs/cgroup")
+	top, err := attach.FindCgroup("/sys/fs/cgroup")
 	require.NoError(t, err)
 	group, err := os.MkdirTemp(top.Path, "weir-machine-")
 	require.NoError(t, err)

@@ -18,7 +18,7 @@ const releaseTwice = `release() { make release VERSION=1.2.3 PLATFORMS="$*"; }
 
 	umask 077
 	git clone --quiet "$0/first" "$0/second/clone"; cd "$0/second/clone"
-	git tag v1.99.0; echo stray | tee pkg/ui/page/stray.js >bpf/objects/stray.o
+	git tag v1.99.0; echo stray | tee cli/ui/page/stray.js >bpf/objects/stray.o
 	mkdir -p ../{tmp,include/bpf}; echo '#error a header of the machine' >../include/bpf/bpf_helpers.h
 	TMPDIR=$0/second/tmp CPATH=$0/second/include TZ=Asia/Tokyo GOFLAGS=-tags=faults GOAMD64=v2 GOARM64=v8.1 release linux-arm64 linux-amd64
 

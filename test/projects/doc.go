@@ -9,7 +9,7 @@
 //
 // # Neighbours
 //
-// cli/cmd has the commands. internal/offline/repo renders the charts.
+// cli/cmd has the commands. offline/repo renders the charts.
 //
 // # Rules
 //

@@ -17,7 +17,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/weirnet/weir/cli/cmd"
-	"github.com/weirnet/weir/internal/offline/repo"
+	"github.com/weirnet/weir/offline/repo"
 )
 
 func TestPublicProjects(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/weirnet/weir/internal/testmode"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 )
 
 // event is a line of "go test -json" (go doc test2json).

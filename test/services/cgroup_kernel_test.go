@@ -9,14 +9,14 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"github.com/weirnet/weir/pkg/datapath/cgroup"
+	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/testutils"
 )
 
 func TestTheTopCgroupOfANodeInAContainerHoldsTheNode(t *testing.T) {
 	testutils.Kernel(t)
-	find := func(dir string) cgroup.Cgroup {
-		c, err := cgroup.Find(dir)
+	find := func(dir string) attach.Cgroup {
+		c, err := attach.FindCgroup(dir)
 		require.NoError(t, err)
 		return c
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	rest "github.com/weirnet/weir/pkg/client"
+	rest "github.com/weirnet/weir/pkg/api/client"
 	"github.com/weirnet/weir/test/box"
 )
 

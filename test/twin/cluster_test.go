@@ -20,9 +20,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/internal/encryption/wireguard"
-	"github.com/weirnet/weir/internal/outside/exitmap"
 	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/encryption/wireguard"
+	"github.com/weirnet/weir/pkg/maps/exitmap"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )

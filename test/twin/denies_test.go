@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	rest "github.com/weirnet/weir/pkg/client"
+	rest "github.com/weirnet/weir/pkg/api/client"
 )
 
 // shortPatience is for a client that expects to hang.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	rest "github.com/weirnet/weir/pkg/client"
+	rest "github.com/weirnet/weir/pkg/api/client"
 	"github.com/weirnet/weir/test/box"
 )
 

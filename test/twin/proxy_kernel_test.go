@@ -21,8 +21,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	rest "github.com/weirnet/weir/pkg/client"
-	"github.com/weirnet/weir/pkg/proxy/socket"
+	rest "github.com/weirnet/weir/pkg/api/client"
+	"github.com/weirnet/weir/proxy/socket"
 	"github.com/weirnet/weir/test/box"
 )
 

@@ -27,8 +27,8 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/offline/remedy"
-	rest "github.com/weirnet/weir/pkg/client"
+	"github.com/weirnet/weir/cli/ui"
+	rest "github.com/weirnet/weir/pkg/api/client"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/fakekubelet"
@@ -387,12 +387,12 @@ func (s *site) startPage(n host) (address string) {
 	return address
 }
 
-func (s *site) remedyOf(e *gen.Event) remedy.Remedy {
+func (s *site) remedyOf(e *gen.Event) ui.Remedy {
 	browser := http.Client{Transport: &http.Transport{DialContext: s.netns(nodes[nodeOf(e)].name).Dial, DisableKeepAlives: true}}
 	response, err := browser.Get(s.pages[nodeOf(e)] + "api/flow?q=" + e.UUID)
 	require.NoError(s.t, err)
 	text, err := io.ReadAll(response.Body)
-	var panel struct{ Remedy remedy.Remedy }
+	var panel struct{ Remedy ui.Remedy }
 	require.NoError(s.t, errors.Join(err, response.Body.Close(), json.Unmarshal(text, &panel)), "%s", text)
 	return panel.Remedy
 }

@@ -17,7 +17,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	rest "github.com/weirnet/weir/pkg/client"
+	rest "github.com/weirnet/weir/pkg/api/client"
 )
 
 func TestWhyFollowsWorkloadsNamesRequestsAndPodsThatAreGone(t *testing.T) {

@@ -17,7 +17,7 @@ imagePullSecrets:
 - {key: type, operator: NotIn, values: [virtual-kubelet]}
 {{- end }}
 
-{{/* For the taints that wait for the agent. internal/objects has the same keys. */}}
+{{/* For the taints that wait for the agent. pkg/source/objects has the same keys. */}}
 {{- define "weir.startupTolerations" -}}
 - {key: startup-taint.cluster-autoscaler.kubernetes.io/weir, operator: Exists}
 - {key: readiness.k8s.io/weir, operator: Exists}

@@ -3,8 +3,8 @@ package cell
 import (
 	"github.com/cilium/statedb"
 
-	"github.com/weirnet/weir/internal/egress"
-	"github.com/weirnet/weir/internal/egress/plan"
+	"github.com/weirnet/weir/pkg/egress"
+	"github.com/weirnet/weir/pkg/egress/plan"
 )
 
 // egressSource is nil while the egress gateway is off.

@@ -12,47 +12,45 @@ import (
 
 	"github.com/cilium/hive/cell"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/chained/foreign"
-	"github.com/weirnet/weir/internal/chained/impact"
-	"github.com/weirnet/weir/internal/chained/masquerade"
-	"github.com/weirnet/weir/internal/egress/router"
-	"github.com/weirnet/weir/internal/encryption"
-	"github.com/weirnet/weir/internal/history/opendenials"
-	"github.com/weirnet/weir/internal/mesh/podname"
-	"github.com/weirnet/weir/internal/service/announce"
 	"github.com/weirnet/weir/pkg/api"
-	"github.com/weirnet/weir/pkg/cluster"
+	"github.com/weirnet/weir/pkg/chained/adopt"
+	"github.com/weirnet/weir/pkg/chained/connections"
+	"github.com/weirnet/weir/pkg/chained/impact"
 	"github.com/weirnet/weir/pkg/conditions"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
+	"github.com/weirnet/weir/pkg/egress/router"
+	"github.com/weirnet/weir/pkg/encryption"
 	"github.com/weirnet/weir/pkg/endpoint"
 	endpointapi "github.com/weirnet/weir/pkg/endpoint/api"
-	"github.com/weirnet/weir/pkg/endpoint/counters"
 	"github.com/weirnet/weir/pkg/endpoint/creator"
 	"github.com/weirnet/weir/pkg/endpoint/id"
 	"github.com/weirnet/weir/pkg/endpointmanager"
-	"github.com/weirnet/weir/pkg/filesource"
-	"github.com/weirnet/weir/pkg/fqdn"
+	"github.com/weirnet/weir/pkg/flow/parser"
+	"github.com/weirnet/weir/pkg/flow/ring"
 	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/history/opendenials"
 	"github.com/weirnet/weir/pkg/hostpolicy"
-	"github.com/weirnet/weir/pkg/hubble/parser"
-	"github.com/weirnet/weir/pkg/hubble/ring"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/ipam"
 	"github.com/weirnet/weir/pkg/ipcache"
-	"github.com/weirnet/weir/pkg/loadbalancer"
+	"github.com/weirnet/weir/pkg/mesh"
 	"github.com/weirnet/weir/pkg/node"
-	"github.com/weirnet/weir/pkg/nodehealth"
+	"github.com/weirnet/weir/pkg/node/cluster"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/proxy"
+	"github.com/weirnet/weir/pkg/proxy/fqdn"
 	"github.com/weirnet/weir/pkg/proxy/wire"
 	"github.com/weirnet/weir/pkg/service"
-	"github.com/weirnet/weir/pkg/settings"
+	"github.com/weirnet/weir/pkg/service/announce"
+	"github.com/weirnet/weir/pkg/service/loadbalancer"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/startup"
+	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/util/settings"
+	"github.com/weirnet/weir/pkg/util/startup"
 	"github.com/weirnet/weir/pkg/version"
 	"github.com/weirnet/weir/pkg/why"
 	"github.com/weirnet/weir/pkg/workload"
@@ -83,20 +81,20 @@ type asked struct {
 	Clients     *service.Clients
 	Announcer   *announce.Announcer
 	Speaker     *announce.Speaker
-	Counters    *counters.Counters
+	Counters    *endpointmanager.Counters
 	Maps        *pinned.Maps
 	Flows       *ring.Ring
 	Parser      *parser.Parser
 	Cluster     *cluster.Cluster
-	Prober      *nodehealth.Prober
+	Prober      *cluster.Prober
 	Settings    *settings.Settings
 	Node        *node.Node
 	Host        *hostpolicy.Enforcer
 	Encryption  *encryption.Manager
 	Gateways    *router.Router // nil: the egress gateway is off
 
-	Masquerading *masquerade.Watcher `optional:"true"` // only in chained mode
-	OwnDrops     *impact.OwnDrops    `optional:"true"` // likewise
+	Masquerading *connections.MasqueradeWatcher `optional:"true"` // only in chained mode
+	OwnDrops     *impact.OwnDrops               `optional:"true"` // likewise
 }
 
 func (c Config) newExplainer(m asked) why.Explainer {
@@ -125,7 +123,7 @@ func (m asked) handsOver(at workload.Frontend) (direct, oneLink bool) {
 
 // peerPodAt names the pod of another cluster that has an address. The copies of EndpointSlices do not.
 func (m asked) peerPodAt(addr netip.Addr) string {
-	if pod := node.PodOf(m.Tables, m.Addresses.Lookup(addr)); pod != nil && podname.Peer(pod.Name) != "" {
+	if pod := node.PodOf(m.Tables, m.Addresses.Lookup(addr)); pod != nil && mesh.PeerOf(pod.Name) != "" {
 		return pod.Key()
 	}
 	return ""
@@ -141,7 +139,7 @@ func (c Config) newHandlers(m asked, explainer why.Explainer, denials *opendenia
 	var disruptions func(context.Context) ([]gen.Disruption, error)
 	if c.Chained { // an ADD takes no lease
 		shown.AwaitPod, shown.FixedAudit = leases.AwaitPod, true
-		leases.AwaitPod = func(context.Context, gen.PodRef) error { return foreign.NotChained() }
+		leases.AwaitPod = func(context.Context, gen.PodRef) error { return adopt.NotChained() }
 		disruptions = impact.Reporter{Maps: m.Maps, Explainer: explainer, Masquerading: m.Masquerading, Frontends: m.Balancer, OwnDrops: m.OwnDrops}.Disruptions
 	}
 	state := func() api.State {

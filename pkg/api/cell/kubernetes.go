@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/pkg/api"
 	"github.com/weirnet/weir/pkg/version"

@@ -11,7 +11,7 @@ import (
 	"github.com/cilium/ebpf/link"
 	"github.com/vishvananda/netlink"
 
-	"github.com/weirnet/weir/internal/linux/nldump"
+	"github.com/weirnet/weir/pkg/datapath/nldump"
 )
 
 // Beside is Attach for a link of another plugin. It uses TCX, because bandwidth needs the place of

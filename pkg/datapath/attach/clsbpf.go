@@ -8,8 +8,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/weirnet/weir/internal/linux"
-	"github.com/weirnet/weir/internal/linux/nldump"
+	"github.com/weirnet/weir/pkg/bpf/linux"
+	"github.com/weirnet/weir/pkg/datapath/nldump"
 	"github.com/weirnet/weir/pkg/datapath/rtnl"
 )
 

@@ -46,4 +46,50 @@
 // # Try it
 //
 //	go test ./pkg/datapath/attach
+//
+// # JOIN pkg/datapath/cgroup
+//
+// Package cgroup attaches programs to the socket hooks of a cgroup.
+//
+// # What
+//
+// Find locates a cgroup v2, and Attach keeps one pinned link for each hook. NetnsCookie and
+// AbortUDP work on the sockets of the caller's network namespace.
+//
+// # Neighbours
+//
+// pkg/service attaches the programs of bpf/bpf_sock.c.
+//
+// # Rules
+//
+// Links leave the programs of others in place, so several agents can share a cgroup. Only
+// its pin holds a link: to detach a program, remove the pin.
+//
+// # After a restart
+//
+// The links go on. Attach replaces a link's program in one step.
+//
+// # JOIN pkg/datapath/netfilter
+//
+// Package netfilter attaches the programs of host policy to hooks of netfilter.
+//
+// # What
+//
+// Attach keeps one pinned link for a hook and family in the caller's network namespace. Dial
+// opens connections with the mark by which the programs know the agent.
+//
+// # Neighbours
+//
+// pkg/hostpolicy attaches the programs of bpf/bpf_host.c.
+//
+// # Rules
+//
+// The links are no rules of nftables or iptables, so a flush of those leaves them. Their
+// priority is after the filter tables and before the translation of sources. So both directions
+// of a flow are seen with the same addresses. Only its pin holds a link.
+//
+// # After a restart
+//
+// The links go on. The kernel cannot replace the program of such a link, so Attach adds the new
+// link at a second priority before it removes the old one.
 package attach

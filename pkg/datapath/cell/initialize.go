@@ -11,8 +11,8 @@ import (
 	"github.com/cilium/ebpf"
 	"github.com/cilium/hive/cell"
 
-	"github.com/weirnet/weir/internal/chained/foreign"
 	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/chained/adopt"
 	"github.com/weirnet/weir/pkg/conditions"
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/link"
@@ -23,8 +23,8 @@ import (
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/health"
-	"github.com/weirnet/weir/pkg/startup"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/util/startup"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 // Waits between attempts to initialise the data plane.
@@ -120,7 +120,7 @@ func recoverPins(root bpf.Root, log *slog.Logger) error {
 // packets from the tunnel. With an error, the list is incomplete.
 func programsRun() (programs []ebpf.ProgramID, err error) {
 	links, err := link.List()
-	chained, failed := foreign.List()
+	chained, failed := adopt.ForeignLinks()
 	err = errors.Join(err, failed)
 	for _, h := range append(links, chained...) {
 		a, failed := attach.Query(h.Index)

@@ -10,11 +10,10 @@ import (
 
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/loader"
-	"github.com/weirnet/weir/pkg/datapath/notice"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
 	"github.com/weirnet/weir/pkg/ipcache"
-	"github.com/weirnet/weir/pkg/spell"
-	"github.com/weirnet/weir/pkg/upkeep"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 type repaired struct {
@@ -63,7 +62,7 @@ func (m repaired) arrays(_ context.Context, _ upkeep.Scope, r *upkeep.Result) er
 
 func (m repaired) pins(root bpf.Root) upkeep.Step {
 	var pins bpf.Pins
-	return upkeep.Step{Name: "Pins", On: notice.Files,
+	return upkeep.Step{Name: "Pins", On: upkeep.DamageFiles,
 		Dirs: func() []string { return append(m.Loader.PinDirs(), filepath.Dir(root.Map("any"))) },
 		Repair: func(_ context.Context, _ upkeep.Scope, r *upkeep.Result) error {
 			pins.Restored = nil

@@ -13,8 +13,8 @@
 //
 // # Neighbours
 //
-// Called by pkg/upkeep and pkg/cluster. It reads nftables, and so the rules of iptables-nft, through
-// internal/linux/nft, and the tables of iptables-legacy through internal/linux/xtables.
+// Called by pkg/datapath/upkeep and pkg/node/cluster. It reads nftables, and so the rules of iptables-nft, through
+// pkg/datapath/nft, and the tables of iptables-legacy through pkg/datapath/xtables.
 // It runs iptables-legacy only to change those.
 //
 // # Rules

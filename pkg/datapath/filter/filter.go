@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirnet/weir/internal/linux/nft"
-	"github.com/weirnet/weir/internal/linux/xtables"
+	"github.com/weirnet/weir/pkg/datapath/nft"
+	"github.com/weirnet/weir/pkg/datapath/xtables"
 )
 
 // timeout bounds one look or change.

@@ -7,7 +7,7 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
-	"github.com/weirnet/weir/internal/linux/xtables"
+	"github.com/weirnet/weir/pkg/datapath/xtables"
 )
 
 const legacyTable = "filter"

@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/nftables/expr"
 
-	"github.com/weirnet/weir/internal/linux/xtables"
+	"github.com/weirnet/weir/pkg/datapath/xtables"
 )
 
 // maxDepth bounds the jumps that are followed.

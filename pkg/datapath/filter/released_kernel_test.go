@@ -5,8 +5,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/stored/formats"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/formats"
 )
 
 func TestReleasedRulesAreRecognisedAndWithdrawn(t *testing.T) {

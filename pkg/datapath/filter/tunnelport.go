@@ -16,8 +16,8 @@ import (
 	"github.com/google/nftables/xt"
 	"golang.org/x/sys/unix"
 
-	"github.com/weirnet/weir/internal/linux/nft"
-	"github.com/weirnet/weir/internal/linux/xtables"
+	"github.com/weirnet/weir/pkg/datapath/nft"
+	"github.com/weirnet/weir/pkg/datapath/xtables"
 )
 
 // tunnelComment and an end of the tunnel mark the rule that accepts packets to that end.

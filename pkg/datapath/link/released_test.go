@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/stored/formats"
+	"github.com/weirnet/weir/pkg/testutils/formats"
 )
 
 func TestReleasedMarksOpenWhole(t *testing.T) {

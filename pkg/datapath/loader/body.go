@@ -13,10 +13,9 @@ import (
 
 	"github.com/cilium/ebpf"
 
-	"github.com/weirnet/weir/internal/stored"
-	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/bpf"
-	"github.com/weirnet/weir/pkg/fault"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
+	"github.com/weirnet/weir/pkg/util/fault"
 )
 
 const (
@@ -130,7 +129,7 @@ func (l *Loader) reopenShape(hash string, kind Kind) (*loadedShape, error) {
 		if err := json.Unmarshal(data, &r); err != nil {
 			return err
 		}
-		if r.Version == 0 && stored.Unversioned(data, "hash") {
+		if r.Version == 0 && atomicfile.Unversioned(data, "hash") {
 			r.Version = 1
 		}
 		if r.Version < 1 {

@@ -17,8 +17,8 @@ import (
 
 	"github.com/cilium/ebpf"
 
-	"github.com/weirnet/weir/internal/linux"
-	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/pkg/bpf/linux"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 const (

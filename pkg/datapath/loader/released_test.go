@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/stored/formats"
+	"github.com/weirnet/weir/pkg/testutils/formats"
 )
 
 func TestReleasedShapeRecordsOpenWhole(t *testing.T) {

@@ -14,13 +14,13 @@ import (
 	"github.com/cilium/ebpf"
 
 	sources "github.com/weirnet/weir/bpf"
-	"github.com/weirnet/weir/internal/datapath/objecttest"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/link"
 	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/datapath/sysctl"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/objecttest"
 	"github.com/weirnet/weir/pkg/types"
 )
 

@@ -6,12 +6,12 @@ import (
 
 	"github.com/cilium/ebpf"
 
-	"github.com/weirnet/weir/internal/podnamesmap"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/maps/flowmap"
 	"github.com/weirnet/weir/pkg/maps/namesmap"
+	"github.com/weirnet/weir/pkg/maps/podnamesmap"
 	"github.com/weirnet/weir/pkg/maps/policymap"
 	"github.com/weirnet/weir/pkg/maps/proxymap"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"

@@ -10,20 +10,20 @@ import (
 
 	"github.com/cilium/ebpf"
 
-	"github.com/weirnet/weir/internal/backupmap"
-	"github.com/weirnet/weir/internal/conntrack/purgemap"
-	"github.com/weirnet/weir/internal/outside/exitmap"
-	"github.com/weirnet/weir/internal/routerpod/routermap"
 	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/maps/backupmap"
 	"github.com/weirnet/weir/pkg/maps/bandwidthmap"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/maps/eventsmap"
+	"github.com/weirnet/weir/pkg/maps/exitmap"
 	"github.com/weirnet/weir/pkg/maps/ipcachemap"
 	"github.com/weirnet/weir/pkg/maps/lbmap"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
 	"github.com/weirnet/weir/pkg/maps/metricsmap"
 	"github.com/weirnet/weir/pkg/maps/nodemap"
 	"github.com/weirnet/weir/pkg/maps/policymap"
+	"github.com/weirnet/weir/pkg/maps/purgemap"
+	"github.com/weirnet/weir/pkg/maps/routermap"
 )
 
 // pins are the names of maps, in the kernel and of their pins.

@@ -7,7 +7,7 @@
 //
 // # Neighbours
 //
-// pkg/nodehealth chooses the hosts and draws the conclusions.
+// pkg/node/cluster chooses the hosts and draws the conclusions.
 //
 // # Rules
 //
@@ -20,4 +20,20 @@
 // # Try it
 //
 //	go test ./test/cluster
+//
+// # JOIN internal/linux/returnpath
+//
+// Package returnpath finds out by which link and from which MAC the packets of another host arrive.
+//
+// Trace sends ICMP echo requests with random data, and captures the replies before netfilter
+// sees them. Only a host on the path of a request can answer it.
+//
+// # Neighbours
+//
+// pkg/node/cluster chooses the addresses. The table of pkg/datapath/ruleset lets the requests pass
+// its check of sources, and keeps the replies from pods.
+//
+// # Rules
+//
+// It needs CAP_NET_RAW. Its sockets are open only during a Trace.
 package probe

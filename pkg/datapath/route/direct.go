@@ -9,7 +9,7 @@ import (
 	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
-	"github.com/weirnet/weir/internal/linux/nldump"
+	"github.com/weirnet/weir/pkg/datapath/nldump"
 )
 
 // Hop is the target of a direct route: another node on one of this node's links.

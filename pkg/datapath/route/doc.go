@@ -7,12 +7,12 @@
 // metric, catches packets to pool addresses that no pod has. Networks, Defaults and
 // Overlaps return the networks of the node itself, and whether a pool overlaps with them.
 // A direct route leads to the pod prefix of another node: Direct, SetDirect, RemoveDirect.
-// A Blackhole tells a routing daemon of a load balancer address, for internal/service/announce.
+// A Blackhole tells a routing daemon of a load balancer address, for pkg/service/announce.
 //
 // # Neighbours
 //
 // Called by pkg/endpoint when it exposes and withdraws an endpoint, by
-// pkg/upkeep for the pools, and by pkg/cluster for other nodes.
+// pkg/datapath/upkeep for the pools, and by pkg/node/cluster for other nodes.
 //
 // # Rules
 //

@@ -10,7 +10,7 @@ import (
 	"go4.org/netipx"
 	"golang.org/x/sys/unix"
 
-	"github.com/weirnet/weir/internal/linux/nldump"
+	"github.com/weirnet/weir/pkg/datapath/nldump"
 )
 
 // The priorities are after the table local (0) and before main (32766).

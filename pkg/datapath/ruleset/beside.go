@@ -4,7 +4,7 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 
-	"github.com/weirnet/weir/internal/linux/nft"
+	"github.com/weirnet/weir/pkg/datapath/nft"
 	"github.com/weirnet/weir/pkg/datapath/route"
 )
 

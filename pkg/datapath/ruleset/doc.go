@@ -11,7 +11,7 @@
 //
 // # Neighbours
 //
-// Called by pkg/cluster. It speaks netlink through internal/linux/nft.
+// Called by pkg/node/cluster. It speaks netlink through pkg/datapath/nft.
 //
 // # Rules
 //

@@ -4,7 +4,7 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 
-	"github.com/weirnet/weir/internal/linux/nft"
+	"github.com/weirnet/weir/pkg/datapath/nft"
 )
 
 // Egress is the VXLAN device of the egress gateway, whose packets a table of its own checks.

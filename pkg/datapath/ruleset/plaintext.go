@@ -8,7 +8,7 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
-	"github.com/weirnet/weir/internal/linux/nft"
+	"github.com/weirnet/weir/pkg/datapath/nft"
 )
 
 // translatedMark is MARK_TRANSLATED in bpf/lib/bridge.h: the packet was sent to a frontend, not to its pod.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/google/nftables"
 
-	"github.com/weirnet/weir/internal/linux/nft"
-	"github.com/weirnet/weir/internal/linux/xtables"
+	"github.com/weirnet/weir/pkg/datapath/nft"
+	"github.com/weirnet/weir/pkg/datapath/xtables"
 	"github.com/weirnet/weir/pkg/types"
 )
 

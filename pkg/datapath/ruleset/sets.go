@@ -6,7 +6,7 @@ import (
 	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
 
-	"github.com/weirnet/weir/internal/linux/nft"
+	"github.com/weirnet/weir/pkg/datapath/nft"
 )
 
 // hashSet adds a set of a fixed size. The kernel would resize another one in the background,

@@ -6,7 +6,7 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 
-	"github.com/weirnet/weir/internal/linux/nft"
+	"github.com/weirnet/weir/pkg/datapath/nft"
 )
 
 const connmarkAccepted = 0x0f000000 // CONNMARK_ACCEPTED in bpf/lib/nfconn.h

@@ -11,8 +11,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/weirnet/weir/internal/stored"
-	"github.com/weirnet/weir/pkg/atomicfile"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 const (
@@ -55,7 +54,7 @@ func open(root, file string) (*Changes, *atomicfile.Damage) {
 		if err := json.Unmarshal(data, &r); err != nil {
 			return err
 		}
-		if r.Version < 1 && !stored.Unversioned(data, "changes") || slices.ContainsFunc(r.Changes, func(m Change) bool { return !filepath.IsLocal(m.Name) }) {
+		if r.Version < 1 && !atomicfile.Unversioned(data, "changes") || slices.ContainsFunc(r.Changes, func(m Change) bool { return !filepath.IsLocal(m.Name) }) {
 			return errors.New("the file has no version, or names something that is not a kernel setting")
 		}
 		c.made = r.Changes

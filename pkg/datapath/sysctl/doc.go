@@ -8,7 +8,7 @@
 //
 // # Neighbours
 //
-// Called by pkg/upkeep, at base initialisation, again and again, and in the
+// Called by pkg/datapath/upkeep, at base initialisation, again and again, and in the
 // agent's clean-up.
 //
 // # Rules

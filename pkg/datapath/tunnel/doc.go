@@ -9,7 +9,7 @@
 //
 // # Neighbours
 //
-// Called by pkg/cluster, which attaches the programs between Ensure and Open.
+// Called by pkg/node/cluster, which attaches the programs between Ensure and Open.
 //
 // # Rules
 //

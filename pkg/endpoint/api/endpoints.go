@@ -5,11 +5,10 @@ import (
 	"errors"
 	"time"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/endpoint/counters"
 	"github.com/weirnet/weir/pkg/endpoint/creator"
 	"github.com/weirnet/weir/pkg/endpoint/id"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
@@ -23,7 +22,7 @@ type Endpoints struct {
 	Manager     *endpointmanager.Manager
 	Attachments *creator.Attachments
 	Words       *lxcmap.Config
-	Counted     *counters.Counters
+	Counted     *endpointmanager.Counters
 	Rule        func(policytypes.RuleID) (policytypes.RuleRef, bool)
 
 	// The rest is for chained mode.

@@ -8,22 +8,19 @@ import (
 
 	"github.com/cilium/hive/cell"
 
-	"github.com/weirnet/weir/internal/chained"
-	"github.com/weirnet/weir/internal/conntrack/purge"
-	"github.com/weirnet/weir/internal/egress/router"
-	"github.com/weirnet/weir/internal/ownership"
+	"github.com/weirnet/weir/pkg/chained"
 	"github.com/weirnet/weir/pkg/datapath/orchestrator"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
+	"github.com/weirnet/weir/pkg/egress/router"
 	"github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/endpoint/counters"
 	"github.com/weirnet/weir/pkg/endpoint/creator"
 	"github.com/weirnet/weir/pkg/endpoint/metadata"
 	"github.com/weirnet/weir/pkg/endpoint/regenerator"
 	"github.com/weirnet/weir/pkg/endpoint/relabel"
 	"github.com/weirnet/weir/pkg/endpoint/repair"
-	"github.com/weirnet/weir/pkg/endpoint/survey"
+	"github.com/weirnet/weir/pkg/endpoint/restorer"
 	"github.com/weirnet/weir/pkg/endpointmanager"
-	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/ipam"
@@ -32,8 +29,8 @@ import (
 	"github.com/weirnet/weir/pkg/node"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/sharing"
-	"github.com/weirnet/weir/pkg/startup"
-	"github.com/weirnet/weir/pkg/upkeep"
+	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/util/startup"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
@@ -79,7 +76,7 @@ func (c Config) Module() startup.Module {
 	return c.withOwnLinks(m)
 }
 
-func (c Config) addRepairs(k *upkeep.Keeper, w *health.Registry, m *endpointmanager.Manager, b *regenerator.Regenerator, o *orchestrator.Orchestrator, maps *pinned.Maps, owner ownership.Owner) {
+func (c Config) addRepairs(k *upkeep.Keeper, w *health.Registry, m *endpointmanager.Manager, b *regenerator.Regenerator, o *orchestrator.Orchestrator, maps *pinned.Maps, owner regenerator.Owner) {
 	r := &repair.Repairer{Warnings: w, Endpoints: m, Builder: b, Datapath: regenerator.Datapath{Orchestrator: o}, Owner: owner, Maps: maps}
 	k.AddRepairs(r.Steps()...)
 }
@@ -87,8 +84,8 @@ func (c Config) addRepairs(k *upkeep.Keeper, w *health.Registry, m *endpointmana
 type swept struct {
 	cell.In
 	Log      *slog.Logger
-	Purger   *purge.Purger
-	Counters *counters.Counters
+	Purger   *regenerator.Purger
+	Counters *endpointmanager.Counters
 	Leases   *ipam.PodLeases
 }
 
@@ -117,7 +114,7 @@ func (c Config) newMetadata(rows *tables.Tables, source *filesource.Source, log 
 type mover struct {
 	cell.In
 	Log        *slog.Logger
-	Found      *survey.Survey
+	Found      *restorer.Survey
 	Endpoints  *endpointmanager.Manager
 	Local      *metadata.Resolver
 	Remote     *node.Node
@@ -151,12 +148,14 @@ type builder struct {
 	Proxy    endpoint.Redirector
 	Names    endpoint.NameRefresher
 	IPCache  *ipcache.IPCache
-	Owner    ownership.Owner
-	Purger   *purge.Purger
+	Owner    regenerator.Owner
+	Purger   *regenerator.Purger
 	Egress   *router.Router // nil: the egress gateway is off
 }
 
-func (c Config) newPurger(maps *pinned.Maps) *purge.Purger { return purge.New(maps, c.PurgeHost) }
+func (c Config) newPurger(maps *pinned.Maps) *regenerator.Purger {
+	return regenerator.NewPurger(maps, c.PurgeHost)
+}
 
 func (c Config) newBuilder(m builder) *regenerator.Regenerator {
 	cfg := regenerator.Config{
@@ -182,9 +181,9 @@ type manager struct {
 	Queue      *endpoint.BuildQueue
 	Identities *cache.Cache
 	Policies   *repository.Repository
-	Found      *survey.Survey
+	Found      *restorer.Survey
 	Sharing    *sharing.Sharing
-	Owner      ownership.Owner
+	Owner      regenerator.Owner
 }
 
 func (c Config) newManager(m manager) *endpointmanager.Manager {
@@ -210,14 +209,14 @@ func newCreator(m *endpointmanager.Manager, r *metadata.Resolver, s *sharing.Sha
 	return c
 }
 
-func newAttachments(c *creator.Creator, m *endpointmanager.Manager, leases *ipam.PodLeases, owner ownership.Owner) *creator.Attachments {
+func newAttachments(c *creator.Creator, m *endpointmanager.Manager, leases *ipam.PodLeases, owner regenerator.Owner) *creator.Attachments {
 	a := creator.NewAttachments(c, m, leases)
 	a.SetOwner(owner)
 	return a
 }
 
-func newCounters(maps *pinned.Maps, leases *ipam.PodLeases) *counters.Counters {
-	return counters.New(maps, func(addr netip.Addr) (uint16, bool) {
+func newCounters(maps *pinned.Maps, leases *ipam.PodLeases) *endpointmanager.Counters {
+	return endpointmanager.NewCounters(maps, func(addr netip.Addr) (uint16, bool) {
 		id := leases.User(addr)
 		return id, id != 0
 	})

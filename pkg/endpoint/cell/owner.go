@@ -7,26 +7,25 @@ import (
 
 	"github.com/cilium/hive/cell"
 
-	"github.com/weirnet/weir/internal/chained/foreign"
-	"github.com/weirnet/weir/internal/ownership"
+	"github.com/weirnet/weir/pkg/chained/adopt"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/datapath/route"
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/metadata"
 	"github.com/weirnet/weir/pkg/endpoint/regenerator"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/ipam"
-	"github.com/weirnet/weir/pkg/startup"
-	"github.com/weirnet/weir/pkg/upkeep"
+	"github.com/weirnet/weir/pkg/util/startup"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
 // withOwnLinks completes the module for pods that Weir connects.
 func (c Config) withOwnLinks(m startup.Module) startup.Module {
-	m.Provide = append(m.Provide, c.newSettings, func(leases *ipam.PodLeases) ownership.Owner {
+	m.Provide = append(m.Provide, c.newSettings, func(leases *ipam.PodLeases) regenerator.Owner {
 		links := regenerator.Links{Routes: route.Table(c.RouteTable), IPv4: c.IPv4, IPv6: c.IPv6}
-		return ownership.Weir{Links: links, PodLeases: leases}
+		return regenerator.WeirOwner{Links: links, PodLeases: leases}
 	})
 	m.Invoke = append(m.Invoke, func(e *endpointmanager.Manager, maps *pinned.Maps, log *slog.Logger) {
 		e.Observe(limitBandwidth(maps.Bandwidth, log))
@@ -38,19 +37,19 @@ func (c Config) withOwnLinks(m startup.Module) startup.Module {
 // withForeignLinks completes the module for pods that another plugin connects. There is no book of
 // settings, which would bring a pod back in the mode that it had before a reboot.
 func (c Config) withForeignLinks(m startup.Module) startup.Module {
-	owner := &foreign.Owner{}
-	m.Provide = append(m.Provide, c.newModes, func() (ownership.Owner, *endpoint.SettingsBook) { return owner, nil })
+	owner := &adopt.Owner{}
+	m.Provide = append(m.Provide, c.newModes, func() (regenerator.Owner, *endpoint.SettingsBook) { return owner, nil })
 	m.Invoke = append(m.Invoke, func(n foreignNeeds) error { // only now, because the manager needs the owner
-		*owner = foreign.Owner{Tables: n.Tables, Endpoints: n.Endpoints, Modes: n.Modes, Namespace: n.Metadata.PodNamespace}
+		*owner = adopt.Owner{Tables: n.Tables, Endpoints: n.Endpoints, Modes: n.Modes, Namespace: n.Metadata.PodNamespace}
 		n.Keeper.AddRepairs(owner.SweepStep())
 		return n.Maps.Config.SetChained(c.Chained.AuditProxy, c.Chained.EnforcesAny())
 	})
 
-	start := func(ctx context.Context, modes *foreign.Modes) error { return modes.Start(ctx) }
-	retry := func(ctx context.Context, modes *foreign.Modes) error { return modes.Retry(ctx) }
+	start := func(ctx context.Context, modes *adopt.Modes) error { return modes.Start(ctx) }
+	retry := func(ctx context.Context, modes *adopt.Modes) error { return modes.Retry(ctx) }
 	m.Steps = append(m.Steps,
-		startup.Do(foreign.StepModes, start, startup.Services),
-		startup.Repeat("repeating failed changes of mode", 10*time.Second, retry, foreign.StepModes))
+		startup.Do(adopt.StepModes, start, startup.Services),
+		startup.Repeat("repeating failed changes of mode", 10*time.Second, retry, adopt.StepModes))
 	return m
 }
 
@@ -58,12 +57,12 @@ type foreignNeeds struct {
 	cell.In
 	Tables    *tables.Tables
 	Endpoints *endpointmanager.Manager
-	Modes     *foreign.Modes
+	Modes     *adopt.Modes
 	Metadata  *metadata.Resolver
 	Keeper    *upkeep.Keeper
 	Maps      *pinned.Maps
 }
 
-func (c Config) newModes(e *endpointmanager.Manager, t *tables.Tables, m *pinned.Maps, warnings *health.Registry) *foreign.Modes {
-	return &foreign.Modes{Settings: c.Chained, Endpoints: e, Tables: t, Flags: m.Config, Warnings: warnings}
+func (c Config) newModes(e *endpointmanager.Manager, t *tables.Tables, m *pinned.Maps, warnings *health.Registry) *adopt.Modes {
+	return &adopt.Modes{Settings: c.Chained, Endpoints: e, Tables: t, Flags: m.Config, Warnings: warnings}
 }

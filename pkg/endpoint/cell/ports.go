@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/endpoint/survey"
+	"github.com/weirnet/weir/pkg/endpoint/restorer"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/policy"
@@ -15,7 +15,7 @@ import (
 
 // announcePorts returns the function for endpoint.Config.AnnouncePorts. Until the endpoint is
 // built, its packets have the former identity, so the ports count for both.
-func announcePorts(repo *repository.Repository, found *survey.Survey) func(context.Context, *endpoint.Row, identity.NumericIdentity) error {
+func announcePorts(repo *repository.Repository, found *restorer.Survey) func(context.Context, *endpoint.Row, identity.NumericIdentity) error {
 	return func(ctx context.Context, row *endpoint.Row, id identity.NumericIdentity) error {
 		pods := map[netip.Addr]policy.Pod{}
 		for _, a := range row.Addrs() {

@@ -11,31 +11,30 @@ import (
 
 	"github.com/cilium/hive/cell"
 
-	"github.com/weirnet/weir/internal/ownership"
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/datapath/route"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/metadata"
+	"github.com/weirnet/weir/pkg/endpoint/regenerator"
 	"github.com/weirnet/weir/pkg/endpoint/relabel"
 	"github.com/weirnet/weir/pkg/endpoint/restorer"
-	"github.com/weirnet/weir/pkg/endpoint/survey"
 	"github.com/weirnet/weir/pkg/endpointmanager"
-	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/ipam"
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/policy/repository"
+	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 const restoreWait = 30 * time.Second // longest wait for restored endpoints before the agent reports that it is ready
 
 // newSurvey finds the endpoints that outlived the last agent.
-func (c Config) newSurvey(maps *pinned.Maps, l *ipam.PodLeases, owner ownership.Owner, log *slog.Logger) (*survey.Survey, error) {
+func (c Config) newSurvey(maps *pinned.Maps, l *ipam.PodLeases, owner regenerator.Owner, log *slog.Logger) (*restorer.Survey, error) {
 	leased := l.Leases()
-	return survey.Take(survey.Config{
+	return restorer.TakeSurvey(restorer.SurveyConfig{
 		Logger: log, StateDir: filepath.Join(c.StateDir, "endpoints"), BootID: c.Boot, Links: owner.List, Attached: attach.Query, Running: loader.Running,
 		Endpoints: maps.LXC, Addresses: maps.IPCache, Words: maps.Config, Limits: maps.Bandwidth, Routes: route.Table(c.RouteTable),
 		Owner: func(a netip.Addr) (string, string) {
@@ -67,7 +66,7 @@ type restored struct {
 	cell.In
 	Log        *slog.Logger
 	Warnings   *health.Registry
-	Found      *survey.Survey
+	Found      *restorer.Survey
 	Metadata   *metadata.Resolver
 	Identities *cache.Cache
 	Endpoints  *endpointmanager.Manager
@@ -76,7 +75,7 @@ type restored struct {
 	Maps       *pinned.Maps
 	Before     *before
 	Mover      *relabel.Mover
-	Owner      ownership.Owner
+	Owner      regenerator.Owner
 }
 
 func (c Config) restore(ctx context.Context, m restored) error {

@@ -8,16 +8,14 @@ import (
 
 	"github.com/cilium/hive/cell"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/pkg/conditions"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/endpoint/counters"
 	"github.com/weirnet/weir/pkg/endpoint/creator"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 	"github.com/weirnet/weir/pkg/endpoint/regenerator"
 	"github.com/weirnet/weir/pkg/endpointmanager"
-	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/ipam"
@@ -25,8 +23,9 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/repository"
-	"github.com/weirnet/weir/pkg/startup"
+	"github.com/weirnet/weir/pkg/source/filesource"
 	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/pkg/util/startup"
 )
 
 // tellManager tells the endpoints of changes that concern them.
@@ -64,7 +63,7 @@ type hearers struct {
 	Warnings    *health.Registry
 	Endpoints   *endpointmanager.Manager
 	Policies    *repository.Repository
-	Counters    *counters.Counters
+	Counters    *endpointmanager.Counters
 	Attachments *creator.Attachments
 	Leases      *ipam.PodLeases
 	Addresses   *ipcache.IPCache

@@ -7,11 +7,10 @@ import (
 	"maps"
 	"net/netip"
 
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
 	"github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/endpoint/plan"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 	"github.com/weirnet/weir/pkg/identity"
-	"github.com/weirnet/weir/pkg/upkeep"
 )
 
 // errStale ends a build whose labels have changed meanwhile; another build follows.
@@ -28,7 +27,7 @@ type work struct {
 
 	maps     *endpoint.MapWriter
 	programs Programs
-	adopted  bool         // see plan.Input
+	adopted  bool         // see regeneration.PlanInput
 	refused  error        // why the new programs could not be loaded while the former ones keep running
 	exposed  bool         // the endpoint map has the prefix identities of this build
 	prepared func() error // waits for the work that must be done before the pod is exposed; nil: there is none
@@ -79,7 +78,7 @@ func (w *work) run(ctx context.Context) (endpoint.Realized, error) {
 }
 
 // prepare computes, without touching the kernel, what has to be done.
-func (w *work) prepare(ctx context.Context) (steps []plan.Step, err error) {
+func (w *work) prepare(ctx context.Context) (steps []regeneration.Step, err error) {
 	err = w.e.Pass(regeneration.StationPolicyResolve, "", func() (err error) {
 		w.resolved, err = w.r.cfg.Policy.Resolve(ctx, w.row)
 		return err
@@ -98,7 +97,7 @@ func (w *work) prepare(ctx context.Context) (steps []plan.Step, err error) {
 }
 
 // plan compares the kernel's state of the endpoint with the wanted one.
-func (w *work) plan() (steps []plan.Step, err error) {
+func (w *work) plan() (steps []regeneration.Step, err error) {
 	for i, a := range []netip.Addr{w.row.IPv4, w.row.IPv6} {
 		if a.IsValid() {
 			w.prefixes[i] = w.r.cfg.Addresses.PrefixIdentity(a)
@@ -108,7 +107,7 @@ func (w *work) plan() (steps []plan.Step, err error) {
 		return nil, err
 	}
 	w.adopted = w.row.Restored && w.r.cfg.Datapath.Current(w.row.Desired())
-	return plan.Build(plan.Input{
+	return regeneration.Plan(regeneration.PlanInput{
 		Level: w.level, Realized: w.row.Layout, Desired: w.row.Desired(), Adopted: w.adopted,
 		PolicyDiffers:         w.policyDiffers(),
 		PrefixIdentityDiffers: w.row.PrefixIdentities != w.prefixes,
@@ -158,7 +157,7 @@ func (w *work) routeEgress(ctx context.Context) error {
 // carryOut runs the steps. If the new programs cannot be loaded but former ones run on
 // the link, the former ones keep running. The new policy is put into force in any case,
 // because all programs read it from the same maps.
-func (w *work) carryOut(ctx context.Context, steps []plan.Step) error {
+func (w *work) carryOut(ctx context.Context, steps []regeneration.Step) error {
 	for _, s := range steps {
 		if w.refused != nil && !w.goesWithoutPrograms(s.Station) {
 			continue
@@ -204,7 +203,7 @@ func (w *work) stale() bool {
 }
 
 // pass runs one step of the plan.
-func (w *work) pass(ctx context.Context, s plan.Step) error {
+func (w *work) pass(ctx context.Context, s regeneration.Step) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -365,7 +364,7 @@ func (w *work) unexpose(ctx context.Context, fresh bool) error {
 	return err
 }
 
-func (w *work) publishToIPCache(l plan.Layout) {
+func (w *work) publishToIPCache(l regeneration.Layout) {
 	for _, a := range l.Addrs() {
 		w.r.cfg.Addresses.Publish(a, owner(l.ID), l.Identity)
 	}

@@ -28,4 +28,23 @@
 // # Try it
 //
 //	go test -race ./pkg/endpoint/regenerator
+//
+// # JOIN internal/conntrack/purge
+//
+// Package purge ends the flows of pods that come and go, at a cost that does not depend on the number of
+// flows. It notes their addresses in purgemap, and runs the sweeps that delete the flows later.
+//
+// # JOIN internal/ownership
+//
+// Package ownership hides from the code of endpoints who owns the links and addresses of pods.
+//
+// Owner has two implementations: Weir here, and Owner in pkg/chained/adopt.
+//
+// # Neighbours
+//
+// pkg/endpoint/cell chooses one, for creator, regenerator, survey, restorer and repair.
+//
+// # Rules
+//
+// These packages change links and routes, and take leases, only through the Owner.
 package regenerator

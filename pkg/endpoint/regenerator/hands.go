@@ -14,7 +14,7 @@ import (
 	"github.com/weirnet/weir/pkg/datapath/route"
 	"github.com/weirnet/weir/pkg/datapath/sysctl"
 	"github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/endpoint/plan"
+	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 )
 
@@ -24,7 +24,7 @@ type Datapath struct {
 }
 
 // Load waits for the base initialisation and loads the endpoint's programs.
-func (d Datapath) Load(ctx context.Context, l plan.Layout) (Programs, error) {
+func (d Datapath) Load(ctx context.Context, l regeneration.Layout) (Programs, error) {
 	p, err := d.Orchestrator.ReloadDatapath(ctx, loaderEndpoint(l))
 	if err != nil {
 		return nil, err
@@ -33,20 +33,22 @@ func (d Datapath) Load(ctx context.Context, l plan.Layout) (Programs, error) {
 }
 
 // Runs reports whether programs of Weir are on both hooks of the link.
-func (d Datapath) Runs(l plan.Layout) (bool, error) {
+func (d Datapath) Runs(l regeneration.Layout) (bool, error) {
 	a, err := d.Orchestrator.Attached(l.IfIndex)
 	return a.From != 0 && a.To != 0, err
 }
 
 // Current reports whether the link runs the programs that Load would return.
-func (d Datapath) Current(l plan.Layout) bool { return d.Orchestrator.Current(loaderEndpoint(l)) }
+func (d Datapath) Current(l regeneration.Layout) bool {
+	return d.Orchestrator.Current(loaderEndpoint(l))
+}
 
 // Unload detaches the endpoint's programs; a link that is gone is no error.
-func (d Datapath) Unload(_ context.Context, l plan.Layout) error {
+func (d Datapath) Unload(_ context.Context, l regeneration.Layout) error {
 	return d.Orchestrator.Unload(loaderEndpoint(l))
 }
 
-func loaderEndpoint(l plan.Layout) loader.Endpoint {
+func loaderEndpoint(l regeneration.Layout) loader.Endpoint {
 	return loader.Endpoint{
 		ID: l.ID, Identity: uint32(l.Identity), NodeMAC: l.NodeMAC,
 		IPv4: l.IPv4, IPv6: l.IPv6, IfIndex: uint32(l.IfIndex),
@@ -139,7 +141,7 @@ func mark(host link.Host, r *endpoint.Row) error {
 
 // Disconnect removes the routes and sets the host side down; the link itself
 // belongs to the CNI plugin.
-func (c Links) Disconnect(_ context.Context, l plan.Layout) error {
+func (c Links) Disconnect(_ context.Context, l regeneration.Layout) error {
 	for _, a := range l.Addrs() {
 		if err := c.Routes.Remove(a); err != nil {
 			return err

@@ -12,8 +12,9 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
 	"github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/endpoint/plan"
+	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 	"github.com/weirnet/weir/pkg/endpoint/regenerator"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
@@ -21,7 +22,6 @@ import (
 	"github.com/weirnet/weir/pkg/maps/policymap"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/types"
-	"github.com/weirnet/weir/pkg/upkeep"
 )
 
 // kernel is a node's kernel as the regenerator sees it. It records the calls,
@@ -45,7 +45,7 @@ type kernel struct {
 	macs     map[uint16]types.MAC
 	flags    map[uint16]lxcmap.Flags
 	lxc      map[netip.Addr]lxcmap.Info
-	attached map[uint16]plan.Layout
+	attached map[uint16]regeneration.Layout
 	loaded   int
 	ipcache  map[netip.Addr]identity.NumericIdentity
 	prefixes map[netip.Addr]identity.NumericIdentity
@@ -64,7 +64,7 @@ type slot struct {
 func newKernel() *kernel {
 	return &kernel{
 		slots: map[uint32]*slot{}, words: map[uint16][2]uint32{}, macs: map[uint16]types.MAC{}, flags: map[uint16]lxcmap.Flags{}, lxc: map[netip.Addr]lxcmap.Info{},
-		attached: map[uint16]plan.Layout{}, ipcache: map[netip.Addr]identity.NumericIdentity{},
+		attached: map[uint16]regeneration.Layout{}, ipcache: map[netip.Addr]identity.NumericIdentity{},
 		prefixes: map[netip.Addr]identity.NumericIdentity{}, linked: map[uint16]bool{}, marked: map[uint16]policytypes.Enforcement{}, links: map[int]bool{},
 		known: map[identity.NumericIdentity]bool{}, numbers: map[string]identity.NumericIdentity{},
 	}
@@ -321,11 +321,11 @@ func (k *kernel) Delete(a netip.Addr) error {
 
 type programs struct {
 	k    *kernel
-	l    plan.Layout
+	l    regeneration.Layout
 	done bool
 }
 
-func (k *kernel) Load(_ context.Context, l plan.Layout) (regenerator.Programs, error) {
+func (k *kernel) Load(_ context.Context, l regeneration.Layout) (regenerator.Programs, error) {
 	err := k.do(func() { k.loaded++ }, "load")
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -357,18 +357,18 @@ func (p *programs) Close() error {
 }
 
 // Current makes every restart an upgrade; test/drift has the restarts without a change.
-func (k *kernel) Current(plan.Layout) bool { return false }
+func (k *kernel) Current(regeneration.Layout) bool { return false }
 
 func (k *kernel) Repair(*endpoint.Row, *upkeep.Result) error { return errors.ErrUnsupported }
 
-func (k *kernel) Runs(l plan.Layout) (bool, error) {
+func (k *kernel) Runs(l regeneration.Layout) (bool, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	_, runs := k.attached[l.ID]
 	return runs, nil
 }
 
-func (k *kernel) Unload(_ context.Context, l plan.Layout) error {
+func (k *kernel) Unload(_ context.Context, l regeneration.Layout) error {
 	return k.do(func() {
 		for _, a := range l.Addrs() {
 			_, there := k.lxc[a]
@@ -420,7 +420,7 @@ func (k *kernel) Mark(r *endpoint.Row) error {
 	return k.do(func() { k.marked[r.ID] = r.Enforcement }, "mark")
 }
 
-func (k *kernel) Disconnect(_ context.Context, l plan.Layout) error {
+func (k *kernel) Disconnect(_ context.Context, l regeneration.Layout) error {
 	return k.do(func() { delete(k.linked, l.ID) }, "disconnect")
 }
 

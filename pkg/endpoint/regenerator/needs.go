@@ -7,14 +7,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
 	"github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/endpoint/plan"
+	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
 	"github.com/weirnet/weir/pkg/maps/policymap"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/types"
-	"github.com/weirnet/weir/pkg/upkeep"
 )
 
 // Resolved is the policy of one endpoint with its revision.
@@ -78,10 +78,10 @@ type Programs interface {
 // reports whether programs of Weir are on both hooks of the link, and Current whether they
 // are equal to those of Load.
 type datapath interface {
-	Current(l plan.Layout) bool
-	Runs(l plan.Layout) (bool, error)
-	Load(ctx context.Context, l plan.Layout) (Programs, error)
-	Unload(ctx context.Context, l plan.Layout) error
+	Current(l regeneration.Layout) bool
+	Runs(l regeneration.Layout) (bool, error)
+	Load(ctx context.Context, l regeneration.Layout) (Programs, error)
+	Unload(ctx context.Context, l regeneration.Layout) error
 }
 
 // addressBook is ipcache. Entries belong to owner; removing a missing entry is no error.
@@ -100,7 +100,7 @@ type connector interface {
 	Connect(ctx context.Context, r *endpoint.Row) error
 	Repair(r *endpoint.Row, notes *upkeep.Result) error
 	Mark(r *endpoint.Row) error
-	Disconnect(ctx context.Context, l plan.Layout) error
+	Disconnect(ctx context.Context, l regeneration.Layout) error
 }
 
 // conntrack deletes the flows of addresses.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
-	"github.com/weirnet/weir/pkg/fault"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/util/fault"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 // undoTimeout bounds the time in which a failed build undoes its steps.

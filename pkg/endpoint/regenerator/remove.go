@@ -7,11 +7,11 @@ import (
 	"net/netip"
 
 	"github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/endpoint/plan"
-	"github.com/weirnet/weir/pkg/fault"
+	"github.com/weirnet/weir/pkg/endpoint/regeneration"
+	"github.com/weirnet/weir/pkg/util/fault"
 )
 
-// Remove deletes an endpoint that no longer changes. It runs the steps of plan.Teardown,
+// Remove deletes an endpoint that no longer changes. It runs the steps of regeneration.Teardown,
 // each of which may be repeated, and ends at the first error. The record then stays, so
 // that a later call or the next agent can continue. free is called at the step that frees
 // the endpoint's number.
@@ -23,7 +23,7 @@ func (r *Regenerator) Remove(ctx context.Context, e *endpoint.Endpoint, free fun
 	r.hold(e).Lock() // waits for a repair; no other begins for an endpoint that is being deleted
 	row := e.Row()
 	r.hold(e).Unlock()
-	for _, step := range plan.Teardown() {
+	for _, step := range regeneration.Teardown() {
 		if err := fault.Around(fault.Undo, string(step), func() error { return r.undo(ctx, e, row, step, free) }); err != nil {
 			err = fmt.Errorf("removing the %s of endpoint %d: %w", step, e.ID, err)
 			e.Note(endpoint.TopicBPF, endpoint.SeverityFailure, "%v", err)
@@ -33,30 +33,30 @@ func (r *Regenerator) Remove(ctx context.Context, e *endpoint.Endpoint, free fun
 	return nil
 }
 
-func (r *Regenerator) undo(ctx context.Context, e *endpoint.Endpoint, row *endpoint.Row, step plan.Undo, free func()) error {
+func (r *Regenerator) undo(ctx context.Context, e *endpoint.Endpoint, row *endpoint.Row, step regeneration.Undo, free func()) error {
 	l := row.Desired()
 	switch step {
-	case plan.UndoEndpointMap:
+	case regeneration.UndoEndpointMap:
 		return eachAddr(l, r.cfg.Endpoints.Delete)
-	case plan.UndoIPCache:
+	case regeneration.UndoIPCache:
 		for _, a := range l.Addrs() {
 			r.cfg.Addresses.Withdraw(a, owner(l.ID))
 		}
 		return nil
-	case plan.UndoAttach:
+	case regeneration.UndoAttach:
 		return r.cfg.Datapath.Unload(ctx, l)
-	case plan.UndoLink:
+	case regeneration.UndoLink:
 		return r.cfg.Connector.Disconnect(ctx, l)
-	case plan.UndoPolicy:
+	case regeneration.UndoPolicy:
 		return r.releasePolicy(e)
-	case plan.UndoConntrack:
+	case regeneration.UndoConntrack:
 		return r.cfg.Conntrack.Purge(l.Addrs())()
-	case plan.UndoRecord:
+	case regeneration.UndoRecord:
 		return e.RemoveRecord()
-	case plan.UndoNumber:
+	case regeneration.UndoNumber:
 		free()
 		return nil
-	case plan.UndoIdentity:
+	case regeneration.UndoIdentity:
 		return e.ReleaseIdentities(ctx)
 	}
 	return errors.New("no such step")
@@ -108,7 +108,7 @@ func (r *Regenerator) Adopt(e *endpoint.Endpoint) error {
 	return err
 }
 
-func eachAddr(l plan.Layout, f func(netip.Addr) error) error {
+func eachAddr(l regeneration.Layout, f func(netip.Addr) error) error {
 	for _, a := range l.Addrs() {
 		if err := f(a); err != nil {
 			return err

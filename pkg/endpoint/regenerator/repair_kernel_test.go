@@ -7,9 +7,9 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/weirnet/weir/pkg/datapath/link"
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/testutils"
-	"github.com/weirnet/weir/pkg/upkeep"
 )
 
 func TestARepairLeavesALinkWithoutProgramsDown(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/pkg/endpoint/metadata"
-	"github.com/weirnet/weir/pkg/endpoint/survey"
+	"github.com/weirnet/weir/pkg/endpoint/restorer"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/identity/cache"
@@ -18,7 +18,7 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/node"
 	"github.com/weirnet/weir/pkg/policy/repository"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 const (
@@ -30,7 +30,7 @@ const (
 type Config struct {
 	Logger     *slog.Logger
 	Filter     *labels.Filter // as configured
-	Found      *survey.Survey
+	Found      *restorer.Survey
 	Endpoints  *endpointmanager.Manager
 	Local      *metadata.Resolver
 	Remote     *node.Node

@@ -7,7 +7,7 @@
 //
 // # Neighbours
 //
-// pkg/upkeep runs the steps and reports their results. endpoint/regenerator keeps builds and
+// pkg/datapath/upkeep runs the steps and reports their results. endpoint/regenerator keeps builds and
 // deletions away from an endpoint while it is checked.
 //
 // # Rules

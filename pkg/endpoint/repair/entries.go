@@ -5,9 +5,9 @@ import (
 	"errors"
 	"net/netip"
 
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
 	"github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/spell"
-	"github.com/weirnet/weir/pkg/upkeep"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // entries repairs weir_lxc, weir_epconfig and weir_bandwidth. An endpoint that is being built

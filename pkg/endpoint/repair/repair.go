@@ -8,18 +8,15 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirnet/weir/internal/ownership"
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/link"
-	"github.com/weirnet/weir/pkg/datapath/notice"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
 	"github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/endpoint/plan"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
 	"github.com/weirnet/weir/pkg/endpoint/regenerator"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/health"
-	"github.com/weirnet/weir/pkg/upkeep"
 )
 
 // Codes of the warnings.
@@ -40,7 +37,7 @@ type Repairer struct {
 	Builder   *regenerator.Regenerator
 	Datapath  regenerator.Datapath
 	Links     regenerator.Links // used if Owner is nil
-	Owner     ownership.Owner
+	Owner     regenerator.Owner
 	Maps      *pinned.Maps
 
 	seen map[*endpoint.Endpoint]*seen
@@ -50,7 +47,7 @@ type Repairer struct {
 type seen struct {
 	stamp    attach.Stamp
 	verified attach.Attached // the programs that were found right for layout
-	layout   plan.Layout
+	layout   regeneration.Layout
 	foreign  []string
 	failure  error
 	gone     time.Time // since when the link is missing
@@ -59,12 +56,12 @@ type seen struct {
 // Steps returns the steps for a Keeper.
 func (p *Repairer) Steps() []upkeep.Step {
 	if p.Owner == nil {
-		p.Owner = ownership.Weir{Links: p.Links}
+		p.Owner = regenerator.WeirOwner{Links: p.Links}
 	}
 	p.seen = map[*endpoint.Endpoint]*seen{}
 	return []upkeep.Step{
 		{Name: "Map entries of pods", Repair: p.entries},
-		{Name: "Links of pods", Topic: upkeep.TopicNetwork, On: notice.Hooks | notice.Link, Repair: p.links},
+		{Name: "Links of pods", Topic: upkeep.TopicNetwork, On: upkeep.DamageHooks | upkeep.DamageLink, Repair: p.links},
 		{Name: "TCX programs of pods", Repair: p.unannounced},
 	}
 }
@@ -159,7 +156,7 @@ func (p *Repairer) programs(ctx context.Context, e *endpoint.Endpoint, row *endp
 
 // verify reports whether Weir's programs are on both hooks. With exact, they must be the
 // current ones for the layout.
-func (p *Repairer) verify(s *seen, l plan.Layout, exact bool) (bool, error) {
+func (p *Repairer) verify(s *seen, l regeneration.Layout, exact bool) (bool, error) {
 	a, err := attach.Query(l.IfIndex)
 	if err != nil || a.From == 0 || a.To == 0 {
 		return false, err
@@ -174,7 +171,7 @@ func (p *Repairer) verify(s *seen, l plan.Layout, exact bool) (bool, error) {
 	return true, nil
 }
 
-func (p *Repairer) reload(ctx context.Context, l plan.Layout) error {
+func (p *Repairer) reload(ctx context.Context, l regeneration.Layout) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), loadTimeout) // a stopping agent finishes the repair
 	defer cancel()
 	programs, err := p.Datapath.Load(ctx, l)
@@ -195,7 +192,7 @@ func (p *Repairer) warn() {
 		}
 		if s.failure != nil {
 			breaks := health.BreaksPods
-			if errors.Is(s.failure, ownership.ErrOpen) {
+			if errors.Is(s.failure, regenerator.ErrOpen) {
 				breaks = health.BreaksEnforcement
 			}
 			failed = append(failed, health.Warning{Subject: row.HostInterface, Breaks: breaks,

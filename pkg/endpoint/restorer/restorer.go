@@ -14,11 +14,10 @@ import (
 
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 
-	"github.com/weirnet/weir/internal/ownership"
 	"github.com/weirnet/weir/pkg/datapath/link"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/endpoint/survey"
+	"github.com/weirnet/weir/pkg/endpoint/regenerator"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/identity"
@@ -26,7 +25,7 @@ import (
 	"github.com/weirnet/weir/pkg/ipam"
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/labels"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // timeout bounds one later attempt at a step that failed at the start.
@@ -36,7 +35,7 @@ const timeout = 5 * time.Second
 type Restorer struct {
 	Log        *slog.Logger
 	Warnings   *health.Registry
-	Found      *survey.Survey                            // what the kernel and the records know
+	Found      *Survey                                   // what the kernel and the records know
 	Labels     func(endpoint.Pod) labels.LabelArray      // the present labels of the Pod object
 	Ports      func(endpoint.Pod) policytypes.NamedPorts // likewise
 	Identities *cache.Cache
@@ -44,13 +43,13 @@ type Restorer struct {
 	Leases     *ipam.PodLeases
 	Addresses  *ipcache.IPCache
 	Maps       *pinned.Maps
-	DataDir    string          // named in the warning if a number cannot be kept
-	Owner      ownership.Owner // nil: Weir
+	DataDir    string            // named in the warning if a number cannot be kept
+	Owner      regenerator.Owner // nil: Weir
 }
 
-func (r *Restorer) owner() ownership.Owner {
+func (r *Restorer) owner() regenerator.Owner {
 	if r.Owner == nil {
-		return ownership.Weir{PodLeases: r.Leases}
+		return regenerator.WeirOwner{PodLeases: r.Leases}
 	}
 	return r.Owner
 }
@@ -191,7 +190,7 @@ func (r *Restorer) lease(owner, pod, who string, addrs []netip.Addr, gone func()
 }
 
 // keepSlot holds the policy slot that the programs of an orphan use.
-func (r *Restorer) keepSlot(o survey.Orphan) {
+func (r *Restorer) keepSlot(o Orphan) {
 	if o.Number == 0 || r.Endpoints.ByID(o.Number) != nil {
 		return
 	}
@@ -210,7 +209,7 @@ func linkGone(h link.Host) func() bool {
 }
 
 // tellOrphan warns of a link for which no endpoint can be made.
-func (r *Restorer) tellOrphan(o survey.Orphan) {
+func (r *Restorer) tellOrphan(o Orphan) {
 	r.Warnings.Until(health.Warning{Code: codeOrphan, Subject: o.Link.Name, Breaks: health.BreaksPods,
 		Text: fmt.Sprintf("link %s belongs to a pod for which no endpoint can be made: %s; the link and its policy stay as they are", o.Link.Name, o.Reason),
 		Next: "recreate its pod"}, linkGone(o.Link))

@@ -16,7 +16,6 @@ import (
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/endpoint/survey"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/identity"
@@ -232,7 +231,7 @@ func TestN25AKeptEndpointIsKeptByTheNextAgentToo(t *testing.T) {
 		ids, err := cache.New(cache.Config{Logger: log, Dir: dir, Rest: -1})
 		require.NoError(t, err)
 		a.Identities = ids
-		found := &survey.Survey{Records: []endpoint.Record{endpoint.MadeRecord(endpoint.Record{Spec: endpoint.Spec{ID: 7}, Wish: endpoint.Wish{Identity: 300}})}}
+		found := &Survey{Records: []endpoint.Record{endpoint.MadeRecord(endpoint.Record{Spec: endpoint.Spec{ID: 7}, Wish: endpoint.Wish{Identity: 300}})}}
 		found.Label(a.knownLabels, func(endpoint.Pod) labels.LabelArray { return nil }, ids.Hold)
 		require.Empty(t, found.Records[0].Labels)
 		a.keep(keptEndpoint(t, ids, 7, 300))

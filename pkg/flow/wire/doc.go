@@ -1,19 +1,21 @@
-// Package wire converts flows to their JSON form.
+// Package wire converts between flows and the messages of the Observer API.
 //
 // # What
 //
-// Event is the form of GET /flow, weir observe and exported files. Packet is the part of
-// it that GET /monitor has. A Mask leaves fields out.
+// A Selection is a compiled GetFlows request: it says which messages a flow becomes.
+// AgentEvent converts a change of the agent. A Map counts flows by their workloads.
 //
 // # Neighbours
 //
-// Used by the packages of floor 4; api/v1/openapi.yaml describes the fields.
+// pkg/flow/server sends the messages. pkg/flow/relay checks requests and adds maps up.
 //
 // # Rules
 //
-// A mask keeps time and type, and the whole of a notice of lost events.
+// A filter with an unknown or unsupported field is refused. A drop by policy becomes two
+// messages with one uuid, a verdict and a drop, because the stock client names policies only
+// for verdicts. Text from pods is made printable, because invalid UTF-8 would end a stream.
 //
 // # Try it
 //
-//	go test ./pkg/flow/wire
+//	go test ./pkg/flow/server
 package wire

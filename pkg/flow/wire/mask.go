@@ -1,72 +1,67 @@
 package wire
 
 import (
-	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 
-	"github.com/weirnet/weir/api/v1/gen"
+	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// Mask selects fields of events. The zero value selects all.
-type Mask struct{ paths []path }
+// printed are fields that the stock client prints although its default mask leaves them out.
+const printed = "traffic_direction policy_match_type source_names destination_names auth_type " +
+	"egress_allowed_by ingress_allowed_by egress_denied_by ingress_denied_by"
 
-// path is a field, by its JSON names and by its index in gen.Event.
-type path struct {
-	names []string
-	index []int
+// maxMask bounds a mask in bytes, because each part of a path costs a map.
+const maxMask = 16 << 10
+
+// mask holds the fields to keep, each with the mask of its own fields. nil keeps all.
+type mask map[string]mask
+
+// newMask compiles paths such as source.pod_name. A path that Flow lacks selects nothing,
+// because clients know fields that Weir never fills.
+func newMask(paths []string) mask {
+	if len(paths) == 0 {
+		return nil
+	}
+	if slices.Contains(paths, "event_type") && slices.Contains(paths, "Summary") {
+		paths = append(strings.Fields(printed), paths...)
+	}
+	m := mask{}
+	for _, p := range paths {
+		m.add(p)
+	}
+	return m
 }
 
-// NewMask reads paths of JSON names, such as "source.pod". The error names an unknown one.
-func NewMask(paths []string) (Mask, error) {
-	var m Mask
-	for _, text := range paths {
-		p, t := path{names: strings.Split(text, ".")}, reflect.TypeFor[gen.Event]()
-		for _, name := range p.names {
-			i := slices.Index(jsonNames(t), name)
-			if i < 0 {
-				return Mask{}, fmt.Errorf("mask: a flow has no field %q; weir observe -o json shows the fields", text)
-			}
-			p.index, t = append(p.index, i), t.Field(i).Type
+func (m mask) add(path string) {
+	for m != nil { // nil: the whole field is kept already
+		name, rest, deeper := strings.Cut(path, ".")
+		if !deeper {
+			m[name] = nil
+		} else if _, known := m[name]; !known {
+			m[name] = mask{}
 		}
-		m.paths = append(m.paths, p)
+		m, path = m[name], rest
 	}
-	return m, nil
 }
 
-// jsonNames returns the names of the fields of a JSON object; none for other types.
-func jsonNames(t reflect.Type) (names []string) {
-	for i := 0; t.Kind() == reflect.Struct && i < t.NumField() && t.Field(i).IsExported(); i++ {
-		name, _, _ := strings.Cut(t.Field(i).Tag.Get("json"), ",")
-		names = append(names, name)
-	}
-	return names
-}
-
-// Apply returns a value for a JSON encoder: time, type, and the selected fields that are set.
-func (m Mask) Apply(e gen.Event) any {
-	if len(m.paths) == 0 || e.Type == gen.EventLost {
-		return &e
-	}
-	out := map[string]any{"time": e.Time, "type": e.Type}
-	for _, p := range m.paths {
-		if v := reflect.ValueOf(&e).Elem().FieldByIndex(p.index); !v.IsZero() {
-			put(out, p.names, v.Interface())
-		}
-	}
-	return out
-}
-
-func put(object map[string]any, names []string, value any) {
-	if len(names) == 1 {
-		object[names[0]] = value
+// apply clears the other fields.
+func (m mask) apply(to protoreflect.Message) {
+	if m == nil {
 		return
 	}
-	if object[names[0]] == nil {
-		object[names[0]] = map[string]any{}
-	}
-	if inner, partial := object[names[0]].(map[string]any); partial { // otherwise the whole object is selected
-		put(inner, names[1:], value)
+	for field, v := range to.Range {
+		inner, keep := m[string(field.Name())]
+		switch {
+		case !keep || inner != nil && field.Message() == nil:
+			to.Clear(field)
+		case inner == nil:
+		case field.IsList():
+			for i := range v.List().Len() {
+				inner.apply(v.List().Get(i).Message())
+			}
+		default:
+			inner.apply(v.Message())
+		}
 	}
 }

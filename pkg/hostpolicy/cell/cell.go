@@ -8,17 +8,17 @@ import (
 
 	"github.com/cilium/hive/cell"
 
-	"github.com/weirnet/weir/internal/linux"
 	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/bpf/linux"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
-	"github.com/weirnet/weir/pkg/filesource"
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/hostpolicy"
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/repository"
-	"github.com/weirnet/weir/pkg/startup"
-	"github.com/weirnet/weir/pkg/upkeep"
+	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/util/startup"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 

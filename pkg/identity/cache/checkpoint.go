@@ -14,9 +14,9 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 // formatVersion of the checkpoint.

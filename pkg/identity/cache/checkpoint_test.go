@@ -14,9 +14,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 func TestKilledAgentFindsTheSameNumbers(t *testing.T) {

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 // numbers gives out the numbers of its ranges or of a shared store, and stores them in the

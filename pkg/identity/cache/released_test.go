@@ -11,8 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/internal/stored/formats"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/testutils/formats"
 )
 
 func TestReleasedIdentitiesOpenWhole(t *testing.T) {

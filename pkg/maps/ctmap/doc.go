@@ -7,7 +7,7 @@
 // into flows seen from their initiator, GC deletes what has expired, Purge what
 // belongs to an address, TakeOver ends a change of the map's size. An observer gets the
 // flows that GC and Purge delete. Pace says when the next GC is due. An established flow that the
-// kernel has evicted still counts while it has a backup (internal/backupmap).
+// kernel has evicted still counts while it has a backup (pkg/maps/backupmap).
 //
 // # Neighbours
 //
@@ -21,7 +21,7 @@
 // expired, chunk by chunk. An address that is given to a new pod is purged
 // after the old pod's programs are gone and before the new one's run, so that
 // no connection of the old pod opens a way to the new one. The agent does that without
-// a scan, by internal/conntrack/purgemap.
+// a scan, by pkg/maps/purgemap.
 //
 // # After a restart
 //

@@ -1,6 +1,6 @@
 package ctmap
 
-import "github.com/weirnet/weir/internal/conntrack/purgemap"
+import "github.com/weirnet/weir/pkg/maps/purgemap"
 
 // routed is LEG_ROUTED.
 const routed Leg = 3

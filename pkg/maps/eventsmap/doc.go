@@ -7,7 +7,7 @@
 //
 // # Neighbours
 //
-// Written by the programs in bpf/, read by pkg/monitor, which decodes the records.
+// Written by the programs in bpf/, read by pkg/flow/monitor, which decodes the records.
 //
 // # Rules
 //

@@ -8,7 +8,7 @@
 // # Neighbours
 //
 // Written by the programs in bpf/, read by pkg/metrics, the API and the
-// consumer of pkg/monitor.
+// consumer of pkg/flow/monitor.
 //
 // # Rules
 //

@@ -10,7 +10,7 @@
 //
 // # Neighbours
 //
-// Written by pkg/cluster, read by bpf/lib/bypass.h and bpf/lib/tunnel.h.
+// Written by pkg/node/cluster, read by bpf/lib/bypass.h and bpf/lib/tunnel.h.
 //
 // # Rules
 //

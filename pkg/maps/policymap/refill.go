@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 const (

@@ -10,29 +10,29 @@ import (
 
 	"github.com/cilium/hive/cell"
 
-	"github.com/weirnet/weir/internal/encryption"
-	"github.com/weirnet/weir/internal/history/opendenials"
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
+	"github.com/weirnet/weir/pkg/encryption"
 	"github.com/weirnet/weir/pkg/endpoint/id"
 	"github.com/weirnet/weir/pkg/endpointmanager"
+	"github.com/weirnet/weir/pkg/flow/export"
+	"github.com/weirnet/weir/pkg/flow/parser"
+	"github.com/weirnet/weir/pkg/flow/ring"
 	"github.com/weirnet/weir/pkg/health"
-	"github.com/weirnet/weir/pkg/hubble/export"
-	"github.com/weirnet/weir/pkg/hubble/parser"
-	"github.com/weirnet/weir/pkg/hubble/ring"
+	"github.com/weirnet/weir/pkg/history/opendenials"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/ipam"
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/metrics"
-	"github.com/weirnet/weir/pkg/nodehealth"
+	"github.com/weirnet/weir/pkg/node/cluster"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/proxy"
 	"github.com/weirnet/weir/pkg/service"
 	"github.com/weirnet/weir/pkg/sharing"
-	"github.com/weirnet/weir/pkg/startup"
-	"github.com/weirnet/weir/pkg/upkeep"
+	"github.com/weirnet/weir/pkg/util/startup"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
@@ -89,7 +89,7 @@ type counted struct {
 	Balancer   *service.Balancer
 	Calls      *metrics.Calls
 	Sharing    *sharing.Sharing
-	Prober     *nodehealth.Prober
+	Prober     *cluster.Prober
 	Encryption *encryption.Manager
 	Denials    *opendenials.Tracker
 }

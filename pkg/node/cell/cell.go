@@ -11,21 +11,17 @@ import (
 
 	"github.com/cilium/hive/cell"
 
-	"github.com/weirnet/weir/internal/encryption"
-	"github.com/weirnet/weir/internal/outside"
-	"github.com/weirnet/weir/internal/routerpod/tracker"
-	"github.com/weirnet/weir/internal/service/standin/follower"
-	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/filter"
 	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/datapath/orchestrator"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/datapath/route"
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
+	"github.com/weirnet/weir/pkg/encryption"
 	"github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/endpoint/survey"
+	"github.com/weirnet/weir/pkg/endpoint/restorer"
 	"github.com/weirnet/weir/pkg/endpointmanager"
-	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/ipam"
@@ -33,10 +29,13 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/node"
-	"github.com/weirnet/weir/pkg/nodehealth"
+	"github.com/weirnet/weir/pkg/node/cluster"
+	"github.com/weirnet/weir/pkg/node/outside"
+	"github.com/weirnet/weir/pkg/node/routerpod"
 	"github.com/weirnet/weir/pkg/policy/repository"
-	"github.com/weirnet/weir/pkg/startup"
-	"github.com/weirnet/weir/pkg/upkeep"
+	"github.com/weirnet/weir/pkg/service/standin/follower"
+	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/util/startup"
 	"github.com/weirnet/weir/pkg/workload"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
@@ -56,7 +55,7 @@ type Config struct {
 	AllowOverlap  bool          // allow that a pool overlaps with the network of the default gateway's link
 	AcceptForward bool          // see upkeep.Forward
 	Routing       cluster.Settings
-	RouterPods    tracker.Settings
+	RouterPods    routerpod.Settings
 	Probe         time.Duration // how often other nodes are probed; 0: never
 	Chained       bool          // another plugin connects the pods
 
@@ -76,7 +75,7 @@ func (c Config) Module() startup.Module {
 		Steps: append(c.commonSteps(),
 			startup.Do(startup.Node, start, stepStandIns),
 			startup.Loop("exchanging keys", exchangeKeys, startup.Sources),
-			startup.Loop("probing other nodes", func(ctx context.Context, p *nodehealth.Prober) error { p.Run(ctx); return nil }, startup.Requests),
+			startup.Loop("probing other nodes", func(ctx context.Context, p *cluster.Prober) error { p.Run(ctx); return nil }, startup.Requests),
 			startup.Do("starting the bypass of the stack", startBypass, startup.Waited),
 			startup.Loop("following router pods", followRouters, startup.Endpoints, startup.Requests),
 			startup.Loop("removing expired leases", func(ctx context.Context, l *ipam.PodLeases) error { return l.Run(ctx) }, startup.Requests),
@@ -106,7 +105,7 @@ type starting struct {
 	cell.In
 	Node       *node.Node
 	Cluster    *cluster.Cluster
-	Routers    *tracker.Tracker
+	Routers    *routerpod.Tracker
 	Encrypting encrypting
 }
 
@@ -160,12 +159,12 @@ func (c Config) newCluster(rows *tables.Tables, ips *ipcache.IPCache, source *fi
 	return nodes
 }
 
-func (c Config) newProber(nodes *cluster.Cluster, warnings *health.Registry) *nodehealth.Prober {
+func (c Config) newProber(nodes *cluster.Cluster, warnings *health.Registry) *cluster.Prober {
 	mtu := func() int { return cmp.Or(nodes.RouteMTU(), nodes.MTU()) }
-	return &nodehealth.Prober{Every: c.Probe, Pools: c.Routing.Pools, Nodes: nodes.Nodes, MTU: mtu, Warnings: warnings}
+	return &cluster.Prober{Every: c.Probe, Pools: c.Routing.Pools, Nodes: nodes.Nodes, MTU: mtu, Warnings: warnings}
 }
 
-func newPorts(rows *tables.Tables, ips *ipcache.IPCache, ids *cache.Cache, repo *repository.Repository, found *survey.Survey) *node.Ports {
+func newPorts(rows *tables.Tables, ips *ipcache.IPCache, ids *cache.Cache, repo *repository.Repository, found *restorer.Survey) *node.Ports {
 	isNew := func(a netip.Addr) bool { return len(found.Records) > 0 && found.IdentityAt(a) == 0 }
 	return node.NewPorts(node.PortsConfig{Tables: rows, Addresses: ips, Identities: ids, Policies: repo, IsNew: isNew})
 }
@@ -185,7 +184,7 @@ func (c Config) newKeeper(l *ipam.PodLeases, nodes *cluster.Cluster, warnings *h
 	return upkeep.New(log, warnings, append(c.upkeep(l.SetRouters, nodes), upkeep.AddressConflicts(l, func(a netip.Addr) uint16 { return l.User(a) }))...)
 }
 
-func (c Config) newNode(lc cell.Lifecycle, rows *tables.Tables, ips *ipcache.IPCache, l *ipam.PodLeases, found *survey.Survey, ids *cache.Cache, ports *node.Ports, standIns *follower.Follower, repo *repository.Repository, log *slog.Logger) (*node.Node, error) {
+func (c Config) newNode(lc cell.Lifecycle, rows *tables.Tables, ips *ipcache.IPCache, l *ipam.PodLeases, found *restorer.Survey, ids *cache.Cache, ports *node.Ports, standIns *follower.Follower, repo *repository.Repository, log *slog.Logger) (*node.Node, error) {
 	former := func(a netip.Addr) labels.LabelArray { return ids.Held(found.IdentityAt(a)) }
 	cfg := node.Config{Logger: log, Name: c.Name, Cluster: c.Cluster, Filter: c.Labels, Former: former, Tables: rows, Book: ips}
 	cfg.OnAddresses = func([]netip.Addr) { standIns.AddressesChanged() }

@@ -6,12 +6,12 @@ import (
 
 	"github.com/cilium/hive/cell"
 
-	"github.com/weirnet/weir/internal/encryption"
-	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/datapath/link"
-	"github.com/weirnet/weir/pkg/endpoint/survey"
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
+	"github.com/weirnet/weir/pkg/encryption"
+	"github.com/weirnet/weir/pkg/endpoint/restorer"
 	"github.com/weirnet/weir/pkg/health"
-	"github.com/weirnet/weir/pkg/upkeep"
+	"github.com/weirnet/weir/pkg/node/cluster"
 )
 
 func (c Config) newEncryption(log *slog.Logger, warnings *health.Registry) (_ *encryption.Manager, err error) {
@@ -30,7 +30,7 @@ type encrypting struct {
 	Encryption *encryption.Manager
 	Cluster    *cluster.Cluster
 	Keeper     *upkeep.Keeper
-	Found      *survey.Survey
+	Found      *restorer.Survey
 }
 
 func exchangeKeys(ctx context.Context, m encrypting) error {

@@ -11,15 +11,15 @@ import (
 	"github.com/cilium/hive/cell"
 
 	"github.com/weirnet/weir/pkg/datapath/pinned"
-	"github.com/weirnet/weir/pkg/endpoint/survey"
-	"github.com/weirnet/weir/pkg/fqdn"
+	"github.com/weirnet/weir/pkg/endpoint/restorer"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/maps/ipcachemap"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/startup"
+	"github.com/weirnet/weir/pkg/proxy/fqdn"
+	"github.com/weirnet/weir/pkg/util/startup"
 )
 
 // Config of the policy.
@@ -50,7 +50,7 @@ func (c Config) Module() startup.Module {
 }
 
 // newIdentities reads the checkpoint, and reserves every number that the kernel uses.
-func (c Config) newIdentities(lc cell.Lifecycle, maps *pinned.Maps, found *survey.Survey, repo *repository.Repository, log *slog.Logger) (*cache.Cache, error) {
+func (c Config) newIdentities(lc cell.Lifecycle, maps *pinned.Maps, found *restorer.Survey, repo *repository.Repository, log *slog.Logger) (*cache.Cache, error) {
 	ids, err := cache.New(cache.Config{
 		Logger: log, Policy: repo, Dir: c.DataDir, Former: filepath.Join(c.StateDir, "local_allocator_state.json"),
 		Spare: filepath.Join(c.StateDir, cache.FileName),

@@ -11,7 +11,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
-	"github.com/weirnet/weir/pkg/endpoint/survey"
+	"github.com/weirnet/weir/pkg/endpoint/restorer"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/maps/policymap"
@@ -33,7 +33,7 @@ func TestN02TheIdentityOfALinkIsNotGivenAway(t *testing.T) {
 	require.NoError(t, err)
 	first := identity.NumericIdentity(0)
 	for _, busy := range []bool{false, true} {
-		found := &survey.Survey{}
+		found := &restorer.Survey{}
 		if busy {
 			found.Busy = []identity.NumericIdentity{0, first}
 		}

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirnet/weir/internal/why/whytext"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/policy/whytext"
 	"github.com/weirnet/weir/pkg/workload"
 )
 

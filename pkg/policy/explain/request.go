@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirnet/weir/internal/why/whytext"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/l7"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/policy/whytext"
 )
 
 // Request is an HTTP request, a DNS query or a TLS ClientHello. ParseRequest and WithServerName make it.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/weirnet/weir/internal/why/whytext"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/policy/whytext"
 	wtypes "github.com/weirnet/weir/pkg/types"
 )
 

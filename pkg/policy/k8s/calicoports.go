@@ -8,7 +8,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/intstr"
 
-	"github.com/weirnet/weir/internal/calico"
+	"github.com/weirnet/weir/pkg/policy/calico"
 	"github.com/weirnet/weir/pkg/policy/types"
 	wtypes "github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/workload"

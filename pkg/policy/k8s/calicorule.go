@@ -5,10 +5,10 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/weirnet/weir/internal/calico"
-	"github.com/weirnet/weir/internal/diagnosis"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/policy/calico"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/util/diagnosis"
 	"github.com/weirnet/weir/pkg/workload"
 )
 

@@ -3,7 +3,7 @@ package k8s
 import (
 	"go.yaml.in/yaml/v3"
 
-	"github.com/weirnet/weir/internal/egress"
+	"github.com/weirnet/weir/pkg/egress"
 	"github.com/weirnet/weir/pkg/policy/api"
 )
 

@@ -10,7 +10,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	npapi "sigs.k8s.io/network-policy-api/apis/v1beta1"
 
-	"github.com/weirnet/weir/internal/egress"
+	"github.com/weirnet/weir/pkg/egress"
 	"github.com/weirnet/weir/pkg/policy/api"
 	"github.com/weirnet/weir/pkg/policy/types"
 )

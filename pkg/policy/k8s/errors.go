@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/weirnet/weir/internal/diagnosis"
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/pkg/util/diagnosis"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // FieldError says which field of which object was refused, why, and what to do.

@@ -1,7 +1,6 @@
 package k8s
 
 import (
-	"github.com/weirnet/weir/internal/service/ingresspods"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/api"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -12,7 +11,7 @@ const ingressRuleName = "with ingress-pods"
 
 // gatewayPeers translates the entity ingress.
 func (t *translator) gatewayPeers(path string) []types.Peer {
-	entries, err := ingresspods.Parse(t.gateway)
+	entries, err := ParseIngressPods(t.gateway)
 	if err != nil {
 		t.fail(path, "%v", err)
 	}

@@ -1,7 +1,7 @@
 package k8s
 
 import (
-	"github.com/weirnet/weir/internal/learning"
+	"github.com/weirnet/weir/pkg/policy/learning"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 

@@ -5,24 +5,24 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirnet/weir/internal/diagnosis"
-	"github.com/weirnet/weir/internal/mesh/clustername"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/mesh"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/util/diagnosis"
 )
 
-var clusterNamesUse = Use{Kind: "Namespace", Name: clustername.Namespace}
+var clusterNamesUse = Use{Kind: "Namespace", Name: mesh.NamesNamespace}
 
 // resolveClusterNames lets the joined names of the cluster select its own pods.
 func (t *translator) resolveClusterNames(policies []*types.Policy) []*types.Policy {
 	isOther := func(name string) bool { return name != t.cluster }
-	namesOther := func(p *types.Policy) bool { return clustername.Names(p, isOther) }
+	namesOther := func(p *types.Policy) bool { return mesh.Names(p, isOther) }
 	if t.cluster == "" || len(t.errs) > 0 || !slices.ContainsFunc(policies, namesOther) {
 		return policies
 	}
 
 	t.uses[clusterNamesUse] = true
-	return clustername.Resolve(policies, t.cluster, t.refs.ClusterNames...)
+	return mesh.ResolveNames(policies, t.cluster, t.refs.ClusterNames...)
 }
 
 // RefuseHiddenPeerLabels finds the selectors for pods of other clusters that name a label which the

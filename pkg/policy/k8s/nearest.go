@@ -3,7 +3,7 @@ package k8s
 import (
 	"strings"
 
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // nearest returns the known name that a misspelt one probably stands for, or "".

@@ -1,6 +1,6 @@
 package k8s
 
-import "github.com/weirnet/weir/internal/diagnosis"
+import "github.com/weirnet/weir/pkg/util/diagnosis"
 
 // mistake is like problem, but keeps the cause and the fix apart.
 func (d Document) mistake(line int, path, cause, fix string) *FieldError {

@@ -8,9 +8,9 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/weirnet/weir/internal/calico"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/api"
+	"github.com/weirnet/weir/pkg/policy/calico"
 	"github.com/weirnet/weir/pkg/workload"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirnet/weir/internal/egress"
+	"github.com/weirnet/weir/pkg/egress"
 	"github.com/weirnet/weir/pkg/policy/api"
 )
 

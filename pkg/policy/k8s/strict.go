@@ -16,7 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
-	"github.com/weirnet/weir/pkg/spell"
+	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // Limits against hostile texts: the number of values in one object, their bytes, and

@@ -14,9 +14,8 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/weirnet/weir/internal/stored"
-	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 // FileName is the rule table's name inside Config.StateDir.
@@ -101,7 +100,7 @@ func (t *ruleTable) read(text []byte) error {
 	if err := json.Unmarshal(text, &f); err != nil {
 		return err
 	}
-	if f.Version == 0 && stored.Unversioned(text, "rules") {
+	if f.Version == 0 && atomicfile.Unversioned(text, "rules") {
 		f.Version = 1
 	}
 	if f.Version != rulesVersion {

@@ -10,10 +10,9 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/weirnet/weir/internal/stored"
-	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 // SetsFileName is the name of the table of L7 sets inside Config.StateDir.
@@ -59,7 +58,7 @@ func (t *setTable) read(text []byte) error {
 	if err := json.Unmarshal(text, &f); err != nil {
 		return err
 	}
-	if f.Version == 0 && stored.Unversioned(text, "sets") {
+	if f.Version == 0 && atomicfile.Unversioned(text, "sets") {
 		f.Version = 1
 	}
 	if f.Version != setsVersion {

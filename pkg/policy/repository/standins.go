@@ -1,9 +1,9 @@
 package repository
 
 import (
-	"github.com/weirnet/weir/internal/service/standin"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/service/standin"
 )
 
 // StandIns returns the addresses of the DNS cache of this node.

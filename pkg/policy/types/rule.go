@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirnet/weir/internal/egress"
+	"github.com/weirnet/weir/pkg/egress"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/types"
 )

@@ -7,19 +7,17 @@ import (
 
 	"github.com/cilium/hive/cell"
 
-	"github.com/weirnet/weir/internal/proxy/dnstrust"
-	"github.com/weirnet/weir/pkg/cluster"
-	"github.com/weirnet/weir/pkg/datapath/notice"
 	"github.com/weirnet/weir/pkg/datapath/orchestrator"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
 	"github.com/weirnet/weir/pkg/endpoint"
-	"github.com/weirnet/weir/pkg/fqdn"
 	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/node/cluster"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/proxy"
+	"github.com/weirnet/weir/pkg/proxy/fqdn"
 	"github.com/weirnet/weir/pkg/proxy/wire"
-	"github.com/weirnet/weir/pkg/startup"
-	"github.com/weirnet/weir/pkg/upkeep"
+	"github.com/weirnet/weir/pkg/util/startup"
 )
 
 // Config of the proxy.
@@ -61,7 +59,7 @@ type needs struct {
 	Cluster  *cluster.Cluster
 	Policies *repository.Repository
 	Names    *fqdn.Manager
-	Judge    *dnstrust.Judge
+	Judge    *proxy.TrustJudge
 }
 
 func (c Config) newManager(m needs) *proxy.Manager {
@@ -77,7 +75,7 @@ func (c Config) newManager(m needs) *proxy.Manager {
 
 func (c Config) addRepair(k *upkeep.Keeper, m *proxy.Manager, maps *pinned.Maps) {
 	host := proxy.Host{Process: c.Process, Maps: maps}
-	k.AddRepairs(upkeep.Step{Name: "Link of the proxy", On: notice.Hooks | notice.Link, Repair: func(ctx context.Context, _ upkeep.Scope, r *upkeep.Result) error {
+	k.AddRepairs(upkeep.Step{Name: "Link of the proxy", On: upkeep.DamageHooks | upkeep.DamageLink, Repair: func(ctx context.Context, _ upkeep.Scope, r *upkeep.Result) error {
 		repaired, err := m.Repair(ctx, host.Intact)
 		if repaired {
 			r.Note(upkeep.ProxyLink, "the link of the proxy or one of its programs was removed or changed")

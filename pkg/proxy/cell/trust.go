@@ -6,10 +6,8 @@ import (
 
 	"github.com/cilium/hive/cell"
 
-	"github.com/weirnet/weir/internal/proxy/dnstrust"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpointmanager"
-	"github.com/weirnet/weir/pkg/filesource"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/labels"
@@ -17,10 +15,11 @@ import (
 	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/proxy"
 	"github.com/weirnet/weir/pkg/proxy/wire"
+	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
-func (c Config) newJudge(policies *repository.Repository, addresses *ipcache.IPCache) *dnstrust.Judge {
-	return &dnstrust.Judge{
+func (c Config) newJudge(policies *repository.Repository, addresses *ipcache.IPCache) *proxy.TrustJudge {
+	return &proxy.TrustJudge{
 		Settings: c.DNS,
 		Labels: func(id identity.NumericIdentity) labels.LabelArray {
 			ls, _ := policies.Index().Labels(id)
@@ -35,7 +34,7 @@ func (c Config) newJudge(policies *repository.Repository, addresses *ipcache.IPC
 
 type trustNeeds struct {
 	cell.In
-	Judge     *dnstrust.Judge
+	Judge     *proxy.TrustJudge
 	Proxy     *proxy.Manager
 	Endpoints *endpointmanager.Manager
 	Policies  *repository.Repository
@@ -55,14 +54,14 @@ func startJudge(_ context.Context, m trustNeeds) error {
 	return nil
 }
 
-func (m trustNeeds) pods() (pods []dnstrust.Pod) {
+func (m trustNeeds) pods() (pods []proxy.TrustPod) {
 	groups := map[string]*policy.SelectorPolicy{}
 	for _, row := range m.Endpoints.Rows() {
 		if !row.State.Alive() {
 			continue
 		}
 
-		pod := dnstrust.Pod{
+		pod := proxy.TrustPod{
 			Client: wire.Client{Endpoint: row.ID, IfIndex: uint32(row.IfIndex), Namespace: row.Pod.Namespace, Name: row.Pod.Name},
 		}
 		if row.Enforces() && row.LabelsInForce == row.LabelRevision {

@@ -7,9 +7,8 @@ import (
 	"github.com/cilium/hive/cell"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/weirnet/weir/internal/service/announce"
-	"github.com/weirnet/weir/pkg/datapath/notice"
-	"github.com/weirnet/weir/pkg/upkeep"
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
+	"github.com/weirnet/weir/pkg/service/announce"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
@@ -26,7 +25,7 @@ func (c Config) startAnnouncing(_ context.Context, m struct {
 		return announce.WithdrawAll()
 	}
 	m.Announcer.Start()
-	m.Keeper.AddRepairs(upkeep.Step{Name: "Announced addresses", Repair: m.Announcer.Repair, On: notice.Node})
+	m.Keeper.AddRepairs(upkeep.Step{Name: "Announced addresses", Repair: m.Announcer.Repair, On: upkeep.DamageNode})
 	return nil
 }
 

@@ -6,9 +6,9 @@ import (
 
 	"github.com/cilium/hive/cell"
 
-	"github.com/weirnet/weir/internal/service/ingresspods"
 	"github.com/weirnet/weir/pkg/health"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/util/wait"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
@@ -20,7 +20,7 @@ func (c Config) checkIngressPods(ctx context.Context, m struct {
 	Tables   *tables.Tables
 	Warnings *health.Registry
 }) error {
-	entries, err := ingresspods.Parse(c.IngressPods)
+	entries, err := k8s.ParseIngressPods(c.IngressPods)
 	for again := len(entries) > 0; again; again = wait.Sleep(ctx, 3*time.Second) {
 		var warnings []health.Warning
 		for _, e := range entries {
@@ -38,7 +38,7 @@ func (c Config) checkIngressPods(ctx context.Context, m struct {
 	return err
 }
 
-func ingressPodsProblem(t *tables.Tables, e ingresspods.Entry) string {
+func ingressPodsProblem(t *tables.Tables, e k8s.IngressPods) string {
 	problem := "no pod"
 	for pod := range t.PodsOf(t.DB.ReadTxn(), e.Namespace) {
 		if pod.Ended() || !e.Matches(pod.Labels.Map()) {

@@ -5,8 +5,8 @@ import (
 
 	"github.com/cilium/hive/cell"
 
-	"github.com/weirnet/weir/internal/service/announce"
 	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/service/announce"
 )
 
 func (c Config) newSpeaker() *announce.Speaker { return announce.NewSpeaker(c.SpeakerDir, c.Pools) }

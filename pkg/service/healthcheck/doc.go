@@ -9,7 +9,7 @@
 //
 // # Neighbours
 //
-// pkg/service gives it each plan of pkg/loadbalancer after the kernel has it. The agent's
+// pkg/service gives it each plan of pkg/service/loadbalancer after the kernel has it. The agent's
 // Server writes its answers to a file, from which weir-proxy gives them too (Follow).
 //
 // # Rules

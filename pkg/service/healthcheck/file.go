@@ -13,10 +13,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weirnet/weir/internal/stored"
-	"github.com/weirnet/weir/pkg/atomicfile"
 	"github.com/weirnet/weir/pkg/bpf"
-	"github.com/weirnet/weir/pkg/wait"
+	"github.com/weirnet/weir/pkg/util/atomicfile"
+	"github.com/weirnet/weir/pkg/util/wait"
 )
 
 const (
@@ -61,7 +60,7 @@ func load(path string) (checks, error) {
 		return nil, nil
 	}
 	if err == nil {
-		err = stored.CheckVersion(path, text, fileVersion)
+		err = atomicfile.CheckVersion(path, text, fileVersion)
 	}
 
 	var f file

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/weirnet/weir/pkg/health"
-	"github.com/weirnet/weir/pkg/loadbalancer"
+	"github.com/weirnet/weir/pkg/service/loadbalancer"
 )
 
 const code = "health-check-port"

@@ -9,11 +9,11 @@ import (
 
 	"github.com/cilium/hive/cell"
 
-	"github.com/weirnet/weir/pkg/cluster"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/relabel"
-	"github.com/weirnet/weir/pkg/endpoint/survey"
+	"github.com/weirnet/weir/pkg/endpoint/restorer"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/identity"
@@ -21,11 +21,11 @@ import (
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/maps/ipcachemap"
 	"github.com/weirnet/weir/pkg/node"
+	"github.com/weirnet/weir/pkg/node/cluster"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/sharing"
-	"github.com/weirnet/weir/pkg/startup"
-	"github.com/weirnet/weir/pkg/store"
-	"github.com/weirnet/weir/pkg/upkeep"
+	"github.com/weirnet/weir/pkg/sharing/store"
+	"github.com/weirnet/weir/pkg/util/startup"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
@@ -94,7 +94,7 @@ type running struct {
 	Mover     *relabel.Mover
 	Cluster   *cluster.Cluster
 	Node      *node.Node
-	Found     *survey.Survey
+	Found     *restorer.Survey
 	Policies  *repository.Repository
 	Keeper    *upkeep.Keeper
 	Warnings  *health.Registry

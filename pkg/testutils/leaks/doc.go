@@ -6,7 +6,7 @@
 //
 // # Neighbours
 //
-// Called by TestMain of every package that starts goroutines; pkg/arch makes sure of that.
+// Called by TestMain of every package that starts goroutines; test/arch makes sure of that.
 //
 // # Rules
 //

@@ -7,7 +7,7 @@
 //
 // # Neighbours
 //
-// Written by internal/ingest. Read and followed by endpoint/metadata, node, service and the
+// Written by pkg/source/ingest. Read and followed by endpoint/metadata, node, service and the
 // feeders of ipcache.
 //
 // # Rules

@@ -12,12 +12,12 @@ import (
 	"github.com/containernetworking/cni/pkg/ns"
 	"github.com/containernetworking/cni/pkg/types"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/pkg/client"
+	"github.com/weirnet/weir/pkg/api/client"
 	"github.com/weirnet/weir/pkg/datapath/link"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
-	"github.com/weirnet/weir/pkg/fault"
+	"github.com/weirnet/weir/pkg/util/fault"
 )
 
 // add attaches a container. It prints the result when the endpoint is ready

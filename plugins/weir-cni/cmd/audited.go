@@ -10,8 +10,8 @@ import (
 
 	"github.com/containernetworking/cni/pkg/types"
 
-	"github.com/weirnet/weir/internal/chained"
-	"github.com/weirnet/weir/pkg/client"
+	"github.com/weirnet/weir/pkg/api/client"
+	"github.com/weirnet/weir/pkg/chained"
 )
 
 // sparingAudited runs a call, and turns its failure into success unless it concerns an enforced pod or Weir's own network.

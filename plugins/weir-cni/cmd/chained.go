@@ -10,10 +10,10 @@ import (
 	"github.com/containernetworking/cni/pkg/types"
 	"github.com/vishvananda/netlink"
 
-	v1 "github.com/weirnet/weir/api/v1"
+	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/internal/chained"
-	"github.com/weirnet/weir/pkg/client"
+	"github.com/weirnet/weir/pkg/api/client"
+	"github.com/weirnet/weir/pkg/chained"
 )
 
 // optionalTime limits the calls whose failure the agent makes up for, so that a hung agent hardly delays pods.

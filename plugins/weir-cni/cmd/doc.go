@@ -13,7 +13,7 @@
 //
 // # Neighbours
 //
-// A container runtime starts the plugin. It calls the agent through pkg/client, but
+// A container runtime starts the plugin. It calls the agent through pkg/api/client, but
 // builds links itself, because the agent cannot open a container's namespace.
 //
 // # Rules

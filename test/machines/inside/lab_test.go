@@ -16,10 +16,10 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"github.com/weirnet/weir/cli/folder"
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/pkg/client"
-	"github.com/weirnet/weir/pkg/filesource"
+	"github.com/weirnet/weir/offline/folder"
+	"github.com/weirnet/weir/pkg/api/client"
+	"github.com/weirnet/weir/pkg/source/filesource"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/test/box"
 )

@@ -24,7 +24,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/cli/lab"
-	"github.com/weirnet/weir/cli/probe"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/test/box"
 )
@@ -36,7 +35,7 @@ func (s *shop) checkTable(t *testing.T) {
 	require.NoError(t, err)
 	eventually(t, func() error {
 		results := s.Matrix(s.Sources(), s.Targets())
-		denials, err := probe.Send(t.Context(), s.agents(), results, lab.ProbeOptions{Timeout: box.Scaled(answerTime)})
+		denials, err := lab.Send(t.Context(), s.agents(), results, lab.ProbeOptions{Timeout: box.Scaled(answerTime)})
 		if err != nil {
 			return err
 		}
@@ -214,7 +213,7 @@ func (s *shop) expectDenial(t *testing.T, from string, proto types.Proto, addres
 	if proto == types.ProtoSCTP {
 		dialer.Control = useSCTP
 	}
-	recorder, err := probe.Follow(t.Context(), s.agents()...)
+	recorder, err := lab.Follow(t.Context(), s.agents()...)
 	if err != nil {
 		return err
 	}

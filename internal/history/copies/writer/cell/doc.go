@@ -1,2 +1,0 @@
-// Package cell runs the writer of the history's copy in the agent.
-package cell

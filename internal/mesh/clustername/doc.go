@@ -1,8 +1,0 @@
-// Package clustername lets a cluster answer to the names under which it has joined others.
-//
-// Its pods keep the setting cluster-name as their label, because a new label would change every identity.
-// Instead, the selectors of policies are rewritten to that name.
-//
-// A join writes the name into the WeirPeer, and the operator copies it to the namespace kube-system. Whoever judges
-// policies reads namespaces already. The name also outlasts the peer there, so a leave cuts no local client off.
-package clustername

@@ -1,6 +1,0 @@
-package rendercmd
-
-import "os/exec"
-
-// cancelWithChildren keeps the default, which ends only the shell.
-func cancelWithChildren(*exec.Cmd) {}

@@ -1,0 +1,100 @@
+package testfile
+
+import (
+	"net/netip"
+
+	"github.com/weirnet/weir/offline/simulate"
+	"github.com/weirnet/weir/pkg/policy"
+	"github.com/weirnet/weir/pkg/policy/explain"
+	"github.com/weirnet/weir/pkg/policy/target"
+	"github.com/weirnet/weir/pkg/policy/types"
+)
+
+// Ask puts a question to a cluster; see target.Ask.
+func Ask(c *simulate.Cluster, q target.Question) (target.Result, error) {
+	from, to := replicatedWorkload(c, q.From), replicatedWorkload(c, q.To)
+	if from != nil || to != nil {
+		return askWorkloads(c, q, from, to)
+	}
+	return cluster{Cluster: c}.ask(q)
+}
+
+// ask adds the frontends of Services and the egress gateways to the answers of target.Ask.
+func (c cluster) ask(q target.Question) (target.Result, error) {
+	result, err := target.Ask(c, q)
+	if _, notCIDR := netip.ParsePrefix(q.To); err == nil && notCIDR != nil && q.To != target.World && !target.HasBackends(q.To) {
+		result = c.atBackends(result)
+	}
+
+	c.followFrontends(result.Answers, c.serviceOf(q))
+	for i, a := range result.Answers {
+		if a.Explanation.Verdict == types.Allow {
+			result.Answers[i].Gateway = c.Gateway(c.endOf(a.From), c.endOf(a.To))
+		}
+	}
+	return result, err
+}
+
+// cluster implements target.Cluster.
+type cluster struct {
+	*simulate.Cluster
+	destination     string   // a workload of which only some pods count; may be empty
+	destinationPods []string // these
+}
+
+func (c cluster) Named(name string) ([]target.End, error) {
+	var err error
+	found := c.Resolve(name)
+	if len(c.destinationPods) > 0 && name == c.destination {
+		found, err = endsOfPods(c.Cluster, c.destinationPods)
+	} else if found == nil {
+		found, err = ends(c.Cluster, name)
+	}
+	out := make([]target.End, len(found))
+	for i, e := range found {
+		out[i] = target.End{Peer: explain.Peer{Name: e.Name, Addr: e.Addr}, LookedUp: name, Ports: e.NamedPorts, Replicas: e.Replicas}
+		if e.HostPod != "" {
+			out[i].Name, out[i].Network = e.HostPod, e.Name
+		}
+	}
+	return out, err
+}
+
+func (c cluster) Pod(name string) ([]target.End, error) { return c.Named(name) }
+
+func (c cluster) Host(name string) ([]target.End, error) {
+	if _, known := c.Ends(name); !known && c.Resolve(name) == nil {
+		return nil, nil
+	}
+	return c.Named(name)
+}
+
+func (c cluster) Split(within []netip.Prefix) ([]target.Region, []netip.Addr) {
+	return c.GatewayRegions(within), c.Stated()
+}
+
+// endOf finds an end by its address. An entity has none of its own.
+func (c cluster) endOf(e target.End) simulate.End {
+	members, _ := c.Entity(e.Name)
+	for _, member := range members {
+		if member.Addr == e.Addr {
+			return member
+		}
+	}
+	return c.End(e.Addr)
+}
+
+func (c cluster) Question(from, to target.End) (*policy.Index, explain.Question) {
+	end := func(e target.End) simulate.End {
+		out := c.endOf(e)
+		if e.Network != "" {
+			out.HostPod = e.Name
+		}
+		return out
+	}
+	q := c.Cluster.Question(end(from), end(to))
+	if names := c.NamesOf(end(to), to.LookedUp); names != nil {
+		q.To.Name, q.To.Names, q.To.Identity = to.Name, names, c.WithNames(end(to), names...).Identity
+	}
+	return c.Index, q
+}

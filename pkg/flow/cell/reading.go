@@ -1,0 +1,84 @@
+package cell
+
+import (
+	"context"
+	"net/netip"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/cilium/hive/cell"
+
+	"github.com/weirnet/weir/pkg/flow/monitor"
+	"github.com/weirnet/weir/pkg/history/recorder"
+	"github.com/weirnet/weir/pkg/ipcache"
+	"github.com/weirnet/weir/pkg/node"
+	"github.com/weirnet/weir/pkg/workload"
+)
+
+// namesWait bounds the wait for names, so that an agent without its API server still reports drops.
+const namesWait = 15 * time.Second
+
+// podsKnown is closed once the agent knows the pods at the addresses of other nodes.
+type podsKnown chan struct{}
+
+func newPodsKnown() podsKnown { return make(podsKnown) }
+
+func announcePods(_ context.Context, known podsKnown) error {
+	close(known)
+	return nil
+}
+
+type reading struct {
+	cell.In
+	Events    *monitor.Source
+	Known     podsKnown
+	Addresses *ipcache.IPCache
+	Recorded  *recordedNode
+	Recorder  *recorder.Recorder
+}
+
+// readEvents leaves the events in the kernel until their pods can be named, because a flow gets its names only once.
+func readEvents(ctx context.Context, m reading) error {
+	defer close(m.Recorded.ended)
+
+	waiting, cancel := context.WithTimeout(ctx, namesWait)
+	defer cancel()
+	select {
+	case <-m.Known:
+		_ = m.Addresses.WaitSynced(waiting) // its entries have no pods before its first round; it reports its own faults
+	case <-waiting.Done():
+	}
+
+	if ctx.Err() != nil {
+		return nil
+	}
+
+	var naming sync.WaitGroup
+	defer naming.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	if waiting.Err() != nil {
+		naming.Go(func() { m.nameRowsLater(ctx) })
+	}
+	return m.Events.Run(ctx)
+}
+
+// nameRowsLater completes the rows of the history once the pods are known.
+func (m reading) nameRowsLater(ctx context.Context) {
+	select {
+	case <-m.Known:
+	case <-ctx.Done():
+		return
+	}
+	_ = m.Addresses.WaitSynced(ctx) // as in readEvents
+
+	rows := m.Recorded.rows
+	m.Recorder.NamePods(ctx, func(name string, addr netip.Addr) *workload.Pod {
+		if namespace, name, isNamed := strings.Cut(name, "/"); isNamed {
+			pod, _, _ := rows.Pod(rows.DB.ReadTxn(), namespace, name)
+			return pod
+		}
+		return node.PodOf(rows, m.Addresses.Lookup(addr))
+	})
+}

@@ -1,0 +1,122 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"net/netip"
+	"reflect"
+	"slices"
+	"sync/atomic"
+
+	"github.com/weirnet/weir/pkg/datapath/filter"
+	"github.com/weirnet/weir/pkg/datapath/link"
+	"github.com/weirnet/weir/pkg/datapath/tunnel"
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
+	"github.com/weirnet/weir/pkg/maps/ctmap"
+	"github.com/weirnet/weir/pkg/maps/nodemap"
+)
+
+// firewall is what is known of the rules that other programs have in the node's packet filter.
+// The bypass would skip them, so it rests while one of them could drop the packets of pods.
+type firewall struct {
+	judged   *filter.PodTraffic     // of the last reading; nil: the rules may have changed since
+	obstacle atomic.Pointer[string] // see BypassObstacle
+}
+
+// BypassObstacle returns a clause that says why the node's firewall keeps TCP between pods in the stack;
+// empty: it does not. It may be called from any goroutine.
+func (c *Cluster) BypassObstacle() string {
+	if b := c.bypass.Load(); b != nil {
+		return *b.firewall.obstacle.Load()
+	}
+	return ""
+}
+
+// firewallStep makes the next bypassStep read the packet filter. Beside kube-proxy, that costs too much for each check.
+func (c *Cluster) firewallStep() upkeep.Step {
+	return upkeep.Step{Name: "Rules of the firewall", Topic: upkeep.TopicFilter,
+		Ensure: func(context.Context) (upkeep.Result, error) {
+			if b := c.bypass.Load(); b != nil {
+				b.firewall.judged = nil
+			}
+			return upkeep.Result{}, nil
+		}}
+}
+
+// mustFilter reports whether the firewall must see the traffic. So must one that cannot be read.
+func (f *firewall) mustFilter(ctx context.Context, traffic filter.PodTraffic) bool {
+	if f.judged != nil && reflect.DeepEqual(*f.judged, traffic) {
+		return *f.obstacle.Load() != ""
+	}
+
+	var rule string
+	var err error
+	if len(traffic.Remote) > 0 {
+		rule, err = filter.FindDrop(ctx, traffic)
+	}
+
+	var obstacle string
+	f.judged = &traffic
+	switch {
+	case err != nil:
+		f.judged = nil
+		obstacle = "its rules cannot be read: " + err.Error()
+	case rule != "":
+		obstacle = rule + " could drop it"
+	}
+	f.obstacle.Store(&obstacle)
+	return obstacle != ""
+}
+
+// podTraffic describes the packets that would bypass the stack.
+func (c *Cluster) podTraffic(hops map[netip.Prefix]nodemap.Hop) filter.PodTraffic {
+	uplinks := map[string]bool{}
+	indexes := map[int]bool{}
+	for _, h := range hops {
+		indexes[h.IfIndex] = true
+		if h.Tunnel {
+			uplinks[tunnel.Name] = true
+		}
+	}
+	for _, a := range c.kernel.addresses {
+		if indexes[a.Device.Index] {
+			uplinks[a.Device.Name] = true
+		}
+	}
+
+	return filter.PodTraffic{
+		Local:    c.cfg.Pools,
+		Remote:   slices.SortedFunc(maps.Keys(hops), netip.Prefix.Compare),
+		PodLinks: link.HostPrefix,
+		Uplinks:  slices.Sorted(maps.Keys(uplinks)),
+	}
+}
+
+// endBypass makes hops, which are filtered, the content of the map of neighbours. It hands the open connections
+// with the remote pods over to netfilter, because a stateful firewall would otherwise drop their next segments.
+// The rules must hold in any case, so a failed handover does not stop it.
+func (b *Bypass) endBypass(remote []netip.Prefix, hops map[netip.Prefix]nodemap.Hop) error {
+	if bypasses, err := b.Nodes.Bypasses(); !bypasses || b.Exits == nil {
+		return err
+	}
+
+	written := map[[2]netip.AddrPort]bool{}
+	isWanted := func(f ctmap.Flow) bool {
+		ends := [2]netip.AddrPort{f.Initiator, f.Responder}
+		hasEnd := func(p netip.Prefix) bool { return p.Contains(ends[0].Addr()) || p.Contains(ends[1].Addr()) }
+		if written[ends] || !slices.ContainsFunc(remote, hasEnd) {
+			return false
+		}
+		written[ends] = true
+		return true
+	}
+
+	// The second round is for the connections that have opened during the first.
+	before := b.Exits.HandOver(isWanted)
+	_, err := b.Nodes.Replace(hops)
+	if failure := cmp.Or(before, b.Exits.HandOver(isWanted)); failure != nil {
+		b.Log.Warn("The firewall may drop connections that were open when their bypass ended", "error", failure)
+	}
+	return err
+}

@@ -1,0 +1,71 @@
+// Package filesource reads folders of Kubernetes YAML and the policies put through the API.
+//
+// # What
+//
+// It reads objects from the files of one or more folders: Pod, Namespace, Node, the
+// policy kinds, and the kinds that policies refer to (Service, EndpointSlice,
+// CiliumCIDRGroup). It watches the folders, and gives the changed files to pkg/source/ingest,
+// which puts them in force. The agent and the commands without an agent find the files of a
+// folder with Look.
+//
+// A Source owns that pipeline, and connects a Mirror of an API server to it (pipeline.go).
+//
+// Load reads files once. With Options.Offline it also derives pods from workloads
+// (derive.go). An agent skips workloads, because only Pod objects are its endpoints. Likewise only
+// Options.Offline reads Calico's kinds (calico.go).
+//
+// # Neighbours
+//
+// pkg/source/cell starts it; the API puts and deletes policies through it, lists the
+// sources and accepts them; cli reads a folder with Load. filesource/lastgood stores the
+// versions in force on disk. Warnings go to pkg/health.
+//
+// # Rules
+//
+//   - A file that cannot be read changes nothing. A file is one unit: if a part of it is
+//     wrong, the whole file stays at its last good version, also after a restart. Other
+//     files are not affected. A file that held objects and now holds none is wrong.
+//   - Changes of files are written to disk before they come into force. Those that
+//     cannot be written do not come into force.
+//   - If a policy names a label key that the filter leaves out, its file waits until
+//     all identities have the key, and is stored only then. Meanwhile the file
+//     counts as broken, and files that were deleted within a second of it stay in force.
+//   - A missing file counts as deleted only if its folder is still the same one (same
+//     device and inode; after a reboot: it still holds other files from before). A folder
+//     is held as a whole if it is missing, is a different folder, or holds none of its
+//     files any more. It is held until it is back or somebody accepts it (Accept,
+//     EmptyMark). A folder that never held anything is read as empty; a folder that is no
+//     longer configured is forgotten.
+//   - If a file has fewer objects than before, it counts only after it was unchanged for
+//     a second. Deleted files count only after no other file was deleted for a moment.
+//     While a file of a folder is broken, an object that left another file is kept,
+//     because it may have moved to the broken file. If the whole other file was deleted,
+//     the object is kept only if the broken file contains its name.
+//   - A policy that came through the API can only be deleted through the API.
+//   - An object in force that can be read nowhere is Lost. Whoever asks the repository
+//     for a policy must ask Lost first; if a lost object may select the pod, the policy
+//     in the kernel stays.
+//   - If two files hold the same object, the file whose name sorts first counts, and there
+//     is a warning. Tests of policies (kind PolicyTest) are skipped.
+//   - Well-known kinds that change no verdict are skipped; so are unknown kinds, with one
+//     warning each. A kind that may be a policy or a typing mistake makes its file wrong
+//     (kinds.go). Skipped objects do not count as objects of their file in the rules above.
+//   - Subfolders are read, except hidden ones, links to folders, recipes (Recipe) and
+//     that of weir lab. After an upgrade from an agent that did not read subfolders, they
+//     do not count until somebody accepts the source.
+//   - When an object changes that policies refer to, exactly the policies that depend on
+//     it are translated again. A reference to an unknown object is a warning.
+//
+// A scan looks at every file of the folders, but reads and applies only those that have changed.
+//
+// An address in a Pod object is ignored, with a warning, if it belongs to a node
+// or cannot be the address of a single host. The rest of the object counts.
+//
+// A mistake in an Ingress, or in the ports of a Service or EndpointSlice, is a warning too,
+// because no policy depends on them. Questions about such an object fail with the mistake.
+// But a mistake that would break a working Service with a cluster IP makes its file wrong.
+//
+// # Try it
+//
+//	go test ./pkg/source/filesource
+package filesource
