@@ -3,6 +3,7 @@ package arch
 import (
 	"fmt"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -11,7 +12,6 @@ import (
 // Apart is a pair of parts of the tree of which one must not use the other.
 type Apart struct {
 	From, To string // folders below the module; To may also be the import path of a library
-	Links    bool   // also by way of other packages
 	Reason   string
 }
 
@@ -19,10 +19,10 @@ type Apart struct {
 func ReadApart(dir string) ([]Apart, error) {
 	var out []Apart
 	err := eachLine(filepath.Join(dir, "apart.txt"), func(words []string) error {
-		if len(words) < 4 || words[1] != "imports" && words[1] != "links" {
-			return fmt.Errorf("want: who, imports or links, what, reason")
+		if len(words) < 4 || words[1] != "links" {
+			return fmt.Errorf("want: who, links, what, reason")
 		}
-		out = append(out, Apart{words[0], words[2], words[1] == "links", strings.Join(words[3:], " ")})
+		out = append(out, Apart{words[0], words[2], strings.Join(words[3:], " ")})
 		return nil
 	})
 	if err != nil && !os.IsNotExist(err) {
@@ -46,7 +46,7 @@ func CheckApart(pkgs []Package, pairs []Apart) []Problem {
 	var out []Problem
 	for _, a := range pairs {
 		for _, p := range pkgs {
-			if !within(p.rel(), a.From) {
+			if !within(p.rel(), a.From) || path.Base(p.rel()) == "cell" { // a cell is a part of the agent, not of its subject
 				continue
 			}
 			if way := wayTo(imports, p.rel(), a); way != nil {
@@ -71,9 +71,7 @@ func wayTo(imports map[string][]string, from string, a Apart) []string {
 			if within(to, a.To) {
 				return next
 			}
-			if a.Links {
-				ways = append(ways, next)
-			}
+			ways = append(ways, next)
 		}
 	}
 	return nil

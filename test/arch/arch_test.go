@@ -6,38 +6,29 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // TestTree checks the project itself.
 func TestTree(t *testing.T) {
 	for _, p := range check(t, "../..", ".") {
-		if appliesToTree(p) {
-			t.Error(p)
-		}
-	}
-	floors, err := ReadFloors(".")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for listed := range floors.Floor {
-		if _, err := os.Stat(filepath.Join("../..", listed)); err != nil {
-			t.Errorf("floors.txt lists %s, which is not there: %v", listed, err)
-		}
+		t.Error(p)
 	}
 }
 
-// appliesToTree leaves out what the exported checks report but this project allows: imports within
-// one of the floors 0 to 4, and a package comment without headings.
-func appliesToTree(p Problem) bool {
-	switch p.Rule {
-	case "sideways":
-		return false
-	case "neighbour":
-		return strings.Contains(p.Text, "(floor 5)")
-	case "docs":
-		return !strings.Contains(p.Text, "has no heading")
+// depguard has no pattern for an import, so its rule lists the cells.
+func TestTheRuleOfImportsKnowsEachCell(t *testing.T) {
+	pkgs, err := List("../..")
+	require.NoError(t, err)
+	config, err := os.ReadFile("../../.golangci.yml")
+	require.NoError(t, err)
+
+	cells := slices.DeleteFunc(pkgs, func(p Package) bool { return p.Name != "cell" })
+	require.NotEmpty(t, cells)
+	for _, p := range cells {
+		require.Contains(t, string(config), "pkg: "+p.ImportPath+"\n")
 	}
-	return true
 }
 
 func TestOnlyEndToEndFoldersStartAgents(t *testing.T) {
@@ -47,7 +38,7 @@ func TestOnlyEndToEndFoldersStartAgents(t *testing.T) {
 	}
 	for _, p := range pkgs {
 		top, _, _ := strings.Cut(p.rel(), "/")
-		if (top == "pkg" || top == "internal") && slices.Contains(slices.Concat(p.Imports, p.TestImports, p.XTestImports), p.Module.Path+"/test/box") {
+		if (top == "pkg" || top == "offline") && slices.Contains(slices.Concat(p.Imports, p.TestImports, p.XTestImports), p.Module.Path+"/test/box") {
 			t.Errorf("%s imports test/box; move the test to its subject below test/", p.rel())
 		}
 	}
@@ -58,8 +49,8 @@ func TestOnlyEndToEndFoldersStartAgents(t *testing.T) {
 // "rule: part of the text".
 func TestBrokenTrees(t *testing.T) {
 	trees, err := filepath.Glob("testdata/*/want")
-	if err != nil || len(trees) < 20 {
-		t.Fatalf("found %d broken trees (%v), want at least 20", len(trees), err)
+	if err != nil || len(trees) < 7 {
+		t.Fatalf("found %d broken trees (%v), want at least 7", len(trees), err)
 	}
 	for _, want := range trees {
 		dir := filepath.Dir(want)
@@ -96,13 +87,9 @@ func check(t *testing.T, dir, data string) []Problem {
 	}
 	pkgs, err := List(dir)
 	must(err)
-	floors, err := ReadFloors(data)
-	must(err)
 	apart, err := ReadApart(data)
 	must(err)
 	sizes, err := CheckSizes(dir)
-	must(err)
-	shares, err := CheckShares(dir, data)
 	must(err)
 	writers, err := ReadWriters(data)
 	must(err)
@@ -110,7 +97,7 @@ func check(t *testing.T, dir, data string) []Problem {
 	must(err)
 	leaks, err := CheckLeaks(pkgs)
 	must(err)
-	return slices.Concat(CheckImports(pkgs, floors), CheckApart(pkgs, apart), CheckDocs(pkgs, floors), sizes, shares, writes, leaks)
+	return slices.Concat(CheckApart(pkgs, apart), CheckDocs(pkgs), sizes, writes, leaks)
 }
 
 func contains(problems []Problem, line string) bool {

@@ -1,26 +1,11 @@
-// Package arch checks the architecture rules of the source tree.
+// Package arch checks those rules of the source tree that no linter knows.
 //
-// # What
+// It checks that no part links what it must not, that every package has its documentation, and that no file
+// is too large. It also checks that durable state is written with fsync, and that the tests of a package with
+// goroutines look for leaked ones.
 //
-// It checks, from the output of "go list", that a package imports no higher
-// floor, that third-party modules stay on the floors they belong to, that every package
-// has its documentation, that separate parts do not use each other, and that no file
-// is too large. From the source it checks that the agent writes durable state
-// with fsync, and that the tests of a package with goroutines look for leaked ones.
+// Its data are apart.txt (what a part must not link) and writes.txt (source files that write without fsync, each
+// with its reason). The rules for imports are in .golangci.yml.
 //
-// # Neighbours
-//
-// Nothing imports it. Its data are floors.txt (package, floor), modules.txt (third-party modules
-// per floor), apart.txt (parts that must not use each other) and writes.txt (source files that
-// write without fsync, each with its reason), all in the same folder. The checks also know
-// sideways.txt, share.txt and compulsory headings, which this project does not use.
-//
-// # Rules
-//
-// A package that floors.txt does not list is an error. For every rule there is a small
-// tree under testdata that breaks it and must be reported.
-//
-// # Try it
-//
-//	go test ./pkg/arch
+// For every rule there is a small tree under testdata that breaks it and must be reported.
 package arch

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"strings"
 )
 
 // Package is what "go list -json" says of one package.
@@ -49,4 +50,24 @@ func List(dir string) ([]Package, error) {
 		}
 		pkgs = append(pkgs, p)
 	}
+}
+
+// rel is the package's path below its module; "." for the module's root.
+func (p Package) rel() string {
+	if rel, ok := p.below(p.ImportPath); ok {
+		return rel
+	}
+	return p.ImportPath
+}
+
+// below cuts the module path off an import path.
+func (p Package) below(imp string) (string, bool) {
+	if p.Module == nil {
+		return "", false
+	}
+	if imp == p.Module.Path {
+		return ".", true
+	}
+	rel, ok := strings.CutPrefix(imp, p.Module.Path+"/")
+	return rel, ok
 }

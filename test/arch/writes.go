@@ -35,13 +35,13 @@ func ReadWriters(dir string) (map[string]string, error) {
 	return out, nil
 }
 
-// CheckWrites reports files of the agent (pkg, internal and daemon, below dir) that write
+// CheckWrites reports files of the agent and of the programs beside it that write
 // otherwise than by atomicfile.WriteSync and are not listed, and those listed that
 // do not.
 func CheckWrites(dir string, listed map[string]string) ([]Problem, error) {
 	var out []Problem
 	used := map[string]bool{}
-	for _, part := range []string{"pkg", "internal", "daemon"} {
+	for _, part := range []string{"pkg", "daemon", "offline", "operator", "proxy", "speaker"} {
 		if _, err := os.Stat(filepath.Join(dir, part)); err != nil {
 			continue
 		}
@@ -98,7 +98,7 @@ func writesOf(path string) (calls []string, err error) {
 		if i.Name != nil {
 			name = i.Name.Name
 		}
-		if strings.HasSuffix(full, "pkg/atomicfile") {
+		if strings.HasSuffix(full, "pkg/util/atomicfile") {
 			full = "atomicfile"
 		}
 		if set := unsynced[full]; set != nil {

@@ -39,7 +39,7 @@ func copyTree(t *testing.T) string {
 	dir := t.TempDir()
 	shell(t, "../..", `git clone --quiet --shared --no-checkout . "$0"
 		{ git ls-files --cached --others --exclude-standard; ls bpf/objects/*.o; } | tar --create --ignore-failed-read --files-from - | tar --extract -C "$0"
-		ln -s "$PWD/pkg/ui/node_modules" "$0/pkg/ui/"`, dir)
+		ln -s "$PWD/cli/ui/node_modules" "$0/cli/ui/"`, dir)
 	return dir
 }
 
@@ -70,16 +70,36 @@ func TestEachCheckFindsItsPlantedBreaks(t *testing.T) {
 
 func TestEachLinterFindsItsPlantedMistakeOnlyInNewFiles(t *testing.T) {
 	out := shell(t, copyTree(t), `
-		printf 'package spell\n\nimport "os"\n\nfunc init() { os.Remove("x") }\n' >pkg/spell/planted_test.go
+		printf 'package spell\n\nimport "os"\n\nfunc init() { os.Remove("x") }\n' >pkg/util/spell/planted_test.go
 		printf '#!/bin/sh\nls $1\n' >install/planted
-		printf 'import "./common.js";\nconst unused = 1;\nexport const twice = (n) => 2 * n;\n' >pkg/ui/page/planted.js
-		echo 'func unusedInAnOldFile() { return; println() }' >>pkg/spell/doc.go
+		printf 'import "./common.js";\nconst unused = 1;\nexport const twice = (n) => 2 * n;\n' >cli/ui/page/planted.js
+		echo 'func unusedInAnOldFile() { return; println() }' >>pkg/util/spell/doc.go
 		! test/lint/lint.sh`)
 	assert.Contains(t, out, "failed: golangci-lint shellcheck eslint tsc")
 	for _, finding := range []string{`planted_test.go.*errcheck`, `doc.go.*govet`, `In install/planted line 2`, `'unused'.*no-unused-vars`, `planted.js.*TS7006`} {
 		assert.Regexp(t, finding, out)
 	}
 	assert.NotRegexp(t, `unusedInAnOldFile|common.js\(`, out)
+}
+
+func TestEachRuleOfImportsFindsItsPlantedBreach(t *testing.T) {
+	dir := copyTree(t)
+	breaches := map[string][2]string{ // by rule: who imports what
+		"pkg":       {"pkg/why", "offline/yamltext"},
+		"offline":   {"offline/gate", "cli/layout"},
+		"daemon":    {"daemon/preflight", "operator/taints"},
+		"no-kernel": {"pkg/policy/explain", "pkg/bpf"},
+		"cells":     {"pkg/chained/impact", "pkg/policy/cell"},
+	}
+	for _, b := range breaches {
+		text := fmt.Sprintf("package %s\n\nimport _ \"github.com/weirnet/weir/%s\"\n", filepath.Base(b[0]), b[1])
+		require.NoError(t, os.WriteFile(filepath.Join(dir, b[0], "planted.go"), []byte(text), 0o600))
+	}
+
+	out := shell(t, dir, "! test/lint/lint.sh")
+	for rule, b := range breaches {
+		assert.Regexp(t, b[0]+`/planted.go.*list '`+rule+`'.*depguard`, out)
+	}
 }
 
 // denseCode has each form that test/lint/rules/rules.go refuses, marked "dense", beside the forms that it accepts.
@@ -132,9 +152,9 @@ func Planted(a, b, ok bool, n int, f func() (int, error)) (err error) {
 
 func TestLintRefusesDenseCodeOnlyInNewSourceFiles(t *testing.T) {
 	out := shell(t, copyTree(t), `
-		echo -n "$0" >pkg/spell/planted.go
-		echo -n "${0/Planted/InATest}" >pkg/spell/planted_test.go
-		echo -n "${0/*Planted/func InAnOldFile}" >>pkg/spell/doc.go
+		echo -n "$0" >pkg/util/spell/planted.go
+		echo -n "${0/Planted/InATest}" >pkg/util/spell/planted_test.go
+		echo -n "${0/*Planted/func InAnOldFile}" >>pkg/util/spell/doc.go
 		! test/lint/lint.sh`, denseCode)
 
 	var want, found []string

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # lint.sh runs golangci-lint, shellcheck, ESLint and tsc on the files that the baseline did not have, committed or not,
-# the checks of go vet on all files, and actionlint on the workflows.
+# the checks of go vet and the rules of imports on all files, and actionlint on the workflows.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 top=$PWD baseline=0cac2f1c
@@ -10,7 +10,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 git ls-tree -r --name-only $baseline >"$work/baseline"
 # A file of the baseline stays old when it moves.
-{ git log --reverse --format= --name-status -M --diff-filter=R $baseline..HEAD && git diff --name-status -M --diff-filter=R HEAD; } |
+{ git log --reverse --format= --name-status -M -l0 --diff-filter=R $baseline..HEAD && git diff --name-status -M -l0 --diff-filter=R HEAD; } |
 	awk -F '\t' 'NR == FNR { old[$0]; print; next } $2 in old { old[$3]; print $3 }' "$work/baseline" - >"$work/old"
 
 declare -A go_packages=(["$top"]=./...$'\n') # by module, one on each line
@@ -18,7 +18,7 @@ scripts=() javascript=() javascript_source=()
 while read -r file; do
 	[ -f "$file" ] || continue
 	case $file in
-	*/testdata/*.go | test/lint/rules/* | pkg/ui/page/lib/*) ;; # inputs of tests and of the linter, and copies of libraries
+	*/testdata/*.go | test/lint/rules/* | cli/ui/page/lib/*) ;; # inputs of tests and of the linter, and copies of libraries
 	*.go)
 		module=$top/${file%/*}
 		until [ -e "$module/go.mod" ]; do module=${module%/*}; done
@@ -53,16 +53,16 @@ lint_go() (
 
 # tsc also checks the files that the new ones import; those findings are left out.
 check_types() {
-	pkg/ui/node_modules/.bin/tsc --allowJs --checkJs --noEmit --strict --skipLibCheck --pretty false \
+	cli/ui/node_modules/.bin/tsc --allowJs --checkJs --noEmit --strict --skipLibCheck --pretty false \
 		--target es2022 --module esnext --moduleResolution bundler "$@" >"$work/types" && return
-	[ -s "$work/types" ] && awk -F '(' 'NR == FNR { old[$0]; next } /^[^ ]/ { show = !($1 in old || $1 ~ "^pkg/ui/page/lib/") }
+	[ -s "$work/types" ] && awk -F '(' 'NR == FNR { old[$0]; next } /^[^ ]/ { show = !($1 in old || $1 ~ "^cli/ui/page/lib/") }
 		show { print; found = 1 } END { exit found }' "$work/old" "$work/types"
 }
 
 failed=()
 for module in "${!go_packages[@]}"; do lint_go "$module" || failed+=(golangci-lint); done
 [ ${#scripts[@]} = 0 ] || shellcheck "${scripts[@]}" || failed+=(shellcheck)
-[ ${#javascript[@]} = 0 ] || pkg/ui/node_modules/.bin/eslint --config pkg/ui/eslint.config.js --max-warnings 0 "${javascript[@]}" || failed+=(eslint)
+[ ${#javascript[@]} = 0 ] || cli/ui/node_modules/.bin/eslint --config cli/ui/eslint.config.js --max-warnings 0 "${javascript[@]}" || failed+=(eslint)
 [ ${#javascript_source[@]} = 0 ] || check_types "${javascript_source[@]}" || failed+=(tsc)
 "$(install/tool.sh actionlint)" || failed+=(actionlint)
 [ ${#failed[@]} = 0 ] || { echo "failed: ${failed[*]}" >&2 && exit 1; }

@@ -1,3 +1,0 @@
-package cli
-
-import _ "example.com/m/words"

@@ -1,3 +1,0 @@
-package words
-
-import _ "example.com/m/wire"

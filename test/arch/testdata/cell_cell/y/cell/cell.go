@@ -1,3 +1,0 @@
-package cell
-
-import _ "example.com/m/x/cell"

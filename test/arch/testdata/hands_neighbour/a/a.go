@@ -1,5 +1,0 @@
-package a
-
-import _ "example.com/m/b"
-
-import _ "example.com/m/pkg/bpf"

@@ -1,3 +1,0 @@
-package cmd
-
-import _ "example.com/m/cli"

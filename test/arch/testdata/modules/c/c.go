@@ -1,3 +1,0 @@
-package c
-
-import _ "example.com/x"

@@ -1,3 +1,0 @@
-package d
-
-import _ "example.com/x/probe"
