@@ -1,28 +1,21 @@
-// Package traffic joins the two ends' rows of a history into connections.
+// Package traffic brings recorded traffic into the forms that offline/suggest and offline/replay judge: it reads files
+// of flows, and joins the two ends' rows of a history into connections.
 //
-// Events are joined by addresses and source port. Rows have neither, and the examples of two nodes are rarely of the same
-// connection. So rows are joined by their ends and destination port: a connection has passed if each recorded direction
-// has a row that passed.
+// # Files of flows
+//
+// ReadEvents takes the JSON of weir observe, weir monitor and exports, and that of hubble observe and Hubble's
+// exporter. It gives all of them the form of Weir's events. The DNS answers among Hubble's records are read for their
+// addresses.
+//
+// Hubble reports packets, where Weir reports connections. So replies, and packets that may be replies, make no event,
+// and the later packets of a connection make none either. A wrong record ends the reading with its line and field.
+//
+// # Rows of a history
+//
+// Events are joined by addresses and source port. Rows have neither, and the examples of two nodes are rarely of the
+// same connection. So rows are joined by their ends and destination port: a connection has passed if each recorded
+// direction has a row that passed.
 //
 // A node may see a new pod of another node before it knows the pod's labels, and then records it as unknown-pod. The
 // rows of the pod's own node for the same peer and port are used instead.
-//
-// # JOIN internal/offline/recorded
-//
-// Package recorded reads files of flows.
-//
-// Read takes the JSON of weir observe, weir monitor and exports, and that of hubble observe
-// and Hubble's exporter. It gives all of them the form of Weir's events.
-//
-// The DNS answers among Hubble's records are read for their addresses.
-//
-// # Neighbours
-//
-// cli/cmd passes the events to packages suggest and replay.
-//
-// # Rules
-//
-// Hubble reports packets, where Weir reports connections. So replies, and packets that may be
-// replies, make no event, and the later packets of a connection make none either. A wrong
-// record ends the reading with its line and field.
 package traffic

@@ -1,77 +1,40 @@
-// Package proxy is the agent's side of weir-proxy: it starts the process, tells it the
-// policy, and receives its reports.
+// Package proxy is the agent's side of weir-proxy: it makes its network, starts the process, tells it the policy, and
+// receives its reports.
 //
-// # What
+// The Manager does nothing until an endpoint has an L7 set. Then Host loads the programs that redirect, makes the
+// proxy's network and starts the process. The Manager sends the whole policy on each connection and after each change.
+// It starts a dead proxy again, and stops one that has had no set, connection or learned address for ten minutes.
 //
-// The Manager does nothing until an endpoint has an L7 set. Then Host loads the programs
-// that redirect, makes the proxy's network and starts the process. The Manager sends the
-// whole policy on each connection and after each change. It starts a dead proxy again, and
-// stops one that has had no set, connection or learned address for ten minutes.
+// pkg/endpoint/regenerator calls Prepare at the station redirect. Sets come from pkg/policy/repository, names from
+// pkg/proxy/fqdn. pkg/proxy/wire has the messages.
 //
-// # Neighbours
+// The proxy should know a set before the kernel has a line with it. But a proxy that is dead or stuck must not hold a
+// policy back: the build then goes on, the flows that need the proxy are refused, and a warning tells it. Only a policy
+// that the proxy rejects fails a build.
 //
-// pkg/endpoint/regenerator calls Prepare at the station redirect. Sets come from
-// pkg/policy/repository, names from pkg/proxy/fqdn. pkg/proxy/wire has the messages.
+// # The proxy's network
 //
-// # Rules
+// The proxy has a network namespace of its own, into which one veth leads from the node, which is the namespace of the
+// calling thread. Every packet that enters by it is local there, and a program gives it to a listener. All that the
+// proxy sends leaves by the same veth. The veth comes up only after its program is attached. Net.Ensure may be
+// repeated, and repairs a deleted veth.
 //
-// The proxy should know a set before the kernel has a line with it. But a proxy that is
-// dead or stuck must not hold a policy back: the build then goes on, the flows that need the
-// proxy are refused, and a warning tells it. Only a policy that the proxy rejects fails a build.
+// # Whose DNS answers count
 //
-// # After a restart
+// The proxy knows only the rules of a query in progress. So it lists the servers whose answers it holds, and the
+// TrustJudge compares each with the policy of each pod. A server that is a pod is judged by the labels that it had when
+// it answered, so its answers outlive it. proxy/podnames applies the verdicts in the proxy.
 //
-// The proxy outlives the agent, which finds it by its socket. If the binary has changed, the
-// agent starts a new proxy, and that one takes the listeners over.
-//
-// # Try it
-//
-//	go test ./pkg/proxy
-//	make build && go test ./test/l7
-//
-// # JOIN internal/proxy/dnstrust
-//
-// Package dnstrust decides whose DNS answers count for which pod.
-//
-// The proxy knows only the rules of a query in progress. So it lists the servers whose answers
-// it holds, and the Judge compares each with the policy of each pod. A server that is a pod is
-// judged by the labels that it had when it answered, so its answers outlive it.
-//
-// # Neighbours
-//
-// pkg/proxy carries the list and the verdicts. proxy/podnames applies them in the proxy.
-//
-// # Rules
-//
-//   - A pod keeps its own answers while a rule lets it reach their server. This holds for every
-//     server that mayTeach of proxy/dns accepts.
-//   - It gets the answers to other pods only if no other tenant can have chosen the server: its
-//     rule names that server for DNS, or the server is the cluster's. A peer's server never is.
+//   - A pod keeps its own answers while a rule lets it reach their server. This holds for every server that mayTeach of
+//     proxy/dns accepts.
+//   - It gets the answers to other pods only if no other tenant can have chosen the server: its rule names that server
+//     for DNS, or the server is the cluster's. A peer's server never is.
 //
 // # After a restart
 //
-// There is no verdict before Start, and none for a pod before its first build.
+// The proxy outlives the agent, which finds it by its socket. If the binary has changed, the agent starts a new proxy,
+// and that one takes the listeners over. A bind mount keeps the namespace, and a pin keeps the program inside it. If
+// the mount is gone, everything is made anew.
 //
-// # JOIN pkg/datapath/proxynet
-//
-// Package proxynet makes the network namespace of the proxy and connects it to the node.
-//
-// # What
-//
-// One veth leads into the namespace. Every packet that enters by it is local there, and a
-// program gives it to a listener. All that the proxy sends leaves by the same veth.
-//
-// # Neighbours
-//
-// pkg/proxy calls it with the programs of loader.Proxy.
-//
-// # Rules
-//
-// The node is the network namespace of the calling thread. The veth comes up only after its
-// program is attached. Ensure may be repeated, and repairs a deleted veth.
-//
-// # After a restart
-//
-// A bind mount keeps the namespace, a pin keeps the program inside it. If the mount is gone,
-// everything is made anew.
+// The TrustJudge gives no verdict before Start, and none for a pod before its first build.
 package proxy

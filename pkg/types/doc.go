@@ -1,33 +1,7 @@
-// Package types holds small value types that several layers share.
+// Package types holds small value types that many packages share, so it imports nothing of the project. Values are
+// comparable and immutable.
 //
-// # What
-//
-// Hardware addresses, the numbers of IP protocols and bandwidth limits, with their text
-// forms.
-//
-// # Neighbours
-//
-// Read by every layer; it imports nothing of the project.
-//
-// # Rules
-//
-// Values are comparable and immutable.
-//
-// # Try it
-//
-//	go test ./pkg/types
-//
-// # JOIN internal/pathstate
-//
-// Package pathstate says whether the way to another machine is encrypted.
-//
-// One small type, which flows and explanations carry.
-//
-// # Neighbours
-//
-// pkg/encryption finds the state of each path.
-//
-// # Rules
-//
-// The names are part of the API and of the metrics.
+// It has hardware addresses, the numbers of IP protocols and bandwidth limits, with their text forms. A PathState says
+// whether the way to another machine is encrypted: pkg/encryption finds it, and flows and explanations carry it. Its
+// names are part of the API and of the metrics.
 package types

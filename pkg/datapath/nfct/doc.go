@@ -1,16 +1,13 @@
-// Package nfct reads and writes netfilter's conntrack, which holds the translations of kube-proxy. It encodes
-// the messages itself, because vishvananda/netlink can neither write a translation nor read TCP's flags.
+// Package nfct reads and changes what the kernel itself knows of connections: netfilter's conntrack, which holds the
+// translations of kube-proxy, and TCP sockets. It encodes the messages itself, because vishvananda/netlink can neither
+// write a translation nor read TCP's flags.
 //
-// List reads all entries, and Put writes one. Block holds packets back meanwhile, in the nftables table
-// weir_handover.
+// List reads all entries of conntrack, and Put writes one, only into the default zone. Block holds packets back
+// meanwhile, in the nftables table weir_handover. pkg/chained/connections uses them.
 //
-// # Neighbours
-//
-// pkg/chained/connections reads, and pkg/chained/connections writes.
-//
-// # Rules
-//
-// Put writes only into the default zone.
+// Sockets lists the TCP connections of the caller's network namespace with their directions, by the netlink family
+// sock_diag. Socket.Reset names a socket by its cookie, so it never hits a later one with the same ports.
+// pkg/hostpolicy resets the connections that were made between a boot and the agent's start, if its policy denies them.
 //
 // # After a restart
 //
@@ -19,18 +16,4 @@
 // # Try it
 //
 //	make build && WEIR_KERNEL_TESTS=1 go test ./test/chained -run Uninstall
-//
-// # JOIN internal/linux/sockdiag
-//
-// Package sockdiag lists and resets TCP connections by the netlink family sock_diag.
-//
-// Connections returns the connections of the caller's network namespace, with their directions.
-//
-// # Neighbours
-//
-// pkg/hostpolicy resets those that were made between a boot and the agent's start, if its policy denies them.
-//
-// # Rules
-//
-// Reset names a socket by its cookie, so it never hits a later one with the same ports.
 package nfct

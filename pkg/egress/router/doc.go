@@ -1,16 +1,27 @@
 // Package router keeps the egress gateway policies in force on one node.
 //
-// From the policies, the nodes and the local endpoints, a Router derives the whole state of the kernel,
-// and lets a kernel.Writer write the difference.
+// From the policies, the nodes and the local endpoints, a Router derives the whole state of the kernel, and lets a
+// kernel.Writer write the difference.
 //
 //	repository, nodes -> plan --+-> exits: the gateway of each, and this node's address for it --+
-//	failover.Follower ----------+                                                                +-> kernel.State
+//	Follower -------------------+                                                                +-> kernel.State
 //	endpoints ---------------------> groups of pods with the same exits -------------------------+
-//
-// # Neighbours
 //
 // pkg/endpoint/regenerator calls Route, pkg/datapath/upkeep runs the Step, and the API reads Status and ExitOf.
 // pkg/node/cluster tells which prefixes are those of pods.
+//
+// # Failover
+//
+// A Follower tells which gateway to use for a policy with several candidates. It asks the node's own speaker, through
+// files (pkg/service/announce), so a failover needs no API server. It offers the policies to the speaker, and reads the
+// gateways that it names. Policies with the same moving address become one group, because their replies reach one node.
+//
+// All speakers rank the candidates by their health, and then by a hash of the address or the policy. With BGP, a
+// successor's route has a lower MED, so it wins while the router still holds the dead one.
+//
+// Any candidate translates to the right address or drops, so a guess is safe. Without a word of its speaker, a node
+// keeps its last gateway, or takes the one that healthy speakers choose. It then avoids itself, because the other
+// speakers do.
 //
 // # Rules
 //
@@ -21,30 +32,6 @@
 //
 // # After a restart
 //
-// Nothing is stored. If a lost policy may select a pod whose routes would change, its former
-// destinations become unreachable.
-//
-// # JOIN internal/egress/failover
-//
-// Package failover tells an agent which gateway to use for an egress policy with several candidates.
-// It asks the node's own speaker, through files, so a failover needs no API server.
-//
-// A Follower offers the policies to the speaker, and reads the gateways that it names. Policies with
-// the same moving address become one group, because their replies reach one node.
-//
-// # Neighbours
-//
-// pkg/service/announce exchanges the files, and speaker/cmd chooses and announces.
-// All speakers rank the candidates by their health, and then by a hash of the address or the policy.
-// With BGP, a successor's route has a lower MED, so it wins while the router still holds the dead one.
-//
-// # Rules
-//
-// Any candidate translates to the right address or drops, so a guess is safe. Without a word of its
-// speaker, a node keeps its last gateway, or takes the one that healthy speakers choose. It then avoids
-// itself, because the other speakers do.
-//
-// # After a restart
-//
-// The speaker keeps the former agent's groups until the first Offer.
+// Nothing is stored. If a lost policy may select a pod whose routes would change, its former destinations become
+// unreachable. The speaker keeps the former agent's groups until the first Offer.
 package router

@@ -1,6 +1,4 @@
-// Package cell is the agent's module for open denials. It joins the recorder, the explainer and the API server.
-//
-// # JOIN internal/history/copies/writer/cell
-//
-// Package cell runs the writer of the history's copy in the agent.
+// Package cell has the agent's modules that build on the recorded history. The module "denials" finds the open denials,
+// for which it joins the recorder, the explainer and the API server. The module "history-copy" runs the writer of the
+// history's copy.
 package cell

@@ -6,16 +6,16 @@
 //
 //	recorder --rows--> Tracker --Count, ByNamespace--> status, metric
 //	                    |  |  '--Mark----------------> GetHistory
-//	                 Judge '-----Run-----------------> denialevents
+//	                 Judge '-----Run-----------------> EventWriter
 //
-// A denial is open while the next such call would fail at either end. The Judge asks what the policies say at both.
-// The other rows give it Evidence: a later success, or a later run of a client whose pod is gone.
-// The rows of departed nodes have the same judge: a reader sends them to any agent (MarkForeign), and the operator hands
-// them to one agent, which counts them (Inherit). A reader also sends the calls of which it has heard only one end (Unheard).
+// A denial is open while the next such call would fail at either end. The Judge asks what the policies say at both. The
+// other rows give it Evidence: a later success, or a later run of a client whose pod is gone. The rows of departed
+// nodes have the same judge: a reader sends them to any agent (MarkForeign), and the operator hands them to one agent,
+// which counts them (Inherit). A reader also sends the calls of which it has heard only one end (Unheard).
 //
-// In chained mode, another plugin may enforce the NetworkPolicies and drop a call before the server's node sees it.
-// So the client's node predicts the denials by Weir's policies at such a server. The call fails whichever engine
-// drops it, so the agent need not know whether there is one.
+// In chained mode, another plugin may enforce the NetworkPolicies and drop a call before the server's node sees it. So
+// the client's node predicts the denials by Weir's policies at such a server. The call fails whichever engine drops it,
+// so the agent need not know whether there is one.
 //
 // # Rules
 //
@@ -24,14 +24,11 @@
 //   - A review has a time limit, within which the clients take turns. So a scan delays only its own rows.
 //   - While the last hour has no denial, nothing runs, unless denials are predicted.
 //
-// # JOIN internal/history/denialevents
+// # Events
 //
-// Package denialevents tells the teams at both ends of a denied call, by Kubernetes Events.
-//
-// The client gets one, whichever end has denied. The server gets one if it has denied a node or a pod of another
-// namespace, because its team cannot read the client's. The internet causes none.
-//
-// # Rules
+// An EventWriter tells the teams at both ends of a denied call, by Kubernetes Events. The client gets one, whichever
+// end has denied. The server gets one if it has denied a node or a pod of another namespace, because its team cannot
+// read the client's. The internet causes none.
 //
 //   - The tenant of a namespace reads its Events. So they name no pod, Service, policy or node of another namespace,
 //     and no path, which may hold a secret. The command has a sealed key for such a call or client.
@@ -42,5 +39,6 @@
 //
 // # After a restart
 //
-// The limits begin anew. An Event that was just written has the same name again, so the API server keeps only one.
+// The limits of Events begin anew. An Event that was just written has the same name again, so the API server keeps only
+// one.
 package opendenials
