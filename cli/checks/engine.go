@@ -14,7 +14,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/otherengine"
 )
 
-// FindEngine returns the plugin that enforces NetworkPolicies beside Weir. It recognises the same ones as Check.
+// FindEngine returns the plugin that enforces NetworkPolicies beside Weir. It recognises the same ones as Survey.
 // After an error, nothing is known.
 func FindEngine(ctx context.Context, api Reader) (otherengine.Engine, error) {
 	var server struct{ GitVersion string }

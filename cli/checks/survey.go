@@ -16,7 +16,7 @@ const (
 	Unknown = "unknown" // none is, but some objects could not be read
 )
 
-// Report is the result of Check. Its texts come from the cluster, and may have any characters.
+// Report is the result of Survey. Its texts come from the cluster, and may have any characters.
 type Report struct {
 	Verdict    string         `json:"verdict"`
 	Kubernetes string         `json:"kubernetes"`

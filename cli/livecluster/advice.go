@@ -8,7 +8,7 @@ import (
 	"github.com/weirnet/weir/pkg/flow/transport"
 )
 
-// WithFlowsAdvice adds the next thing to try to the error of a call to an agent, a relay or the client of Open.
+// WithFlowsAdvice adds the next thing to try to the error of a call to an agent, a relay or the client of OpenFlows.
 func WithFlowsAdvice(c *transport.Client, err error) error {
 	if connect.IsWireError(err) {
 		return fmt.Errorf("%s: %w", c.Address, err)

@@ -22,7 +22,7 @@ const (
 	redialInterval  = 3 * time.Second  // spares the API server, since a relay retries twice a second
 )
 
-// FlowsAddress names the clients of Open in messages.
+// FlowsAddress names the clients of OpenFlows in messages.
 const FlowsAddress = "the cluster"
 
 type dialFunc = func() (net.Conn, error)

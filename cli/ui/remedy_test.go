@@ -13,7 +13,7 @@ import (
 	"github.com/weirnet/weir/offline/suggest"
 )
 
-// The agent cannot judge these flows again. Package folderview tests those that it can.
+// The agent cannot judge these flows again. The tests of FolderView have those that it can.
 func TestARecordedDenialGetsAPolicyOrTheReasonForNone(t *testing.T) {
 	const namespace = "k8s:io.kubernetes.pod.namespace=t"
 	for want, change := range map[string]func(*gen.Event){

@@ -23,7 +23,7 @@ if (address.pathname.endsWith("/")) {
 `
 
 // SharedHandler serves the page to many people behind a reverse proxy, under any path. It ignores Secret and Diff, and
-// refuses nobody, so the caller must. It is for Weir's own programs.
+// refuses nobody, so the caller must.
 func (p *Page) SharedHandler() http.Handler {
 	static, _ := fs.Sub(files, "page") // the name is valid
 	index := sharedIndex(static)

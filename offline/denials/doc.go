@@ -9,7 +9,7 @@
 // For "weir policy learn", Request.Opening writes the policy that lets a workload's calls pass, and Request.Learn
 // treats these calls as denials.
 //
-// Package placement chooses the kind of each rule. Another plugin may enforce the NetworkPolicies too, so a call needs
+// Package proposal chooses the kind of each rule. Another plugin may enforce the NetworkPolicies too, so a call needs
 // rules for both engines (ends.go). A supplement that denies a call by itself is deleted instead of extended (leftover.go).
 //
 // # Neighbours

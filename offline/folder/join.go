@@ -97,7 +97,7 @@ func PeersNotGiven(s simulate.Sketch) []string {
 	})
 }
 
-// PeerWarnings names each peer of NotGiven.
+// PeerWarnings names each peer of PeersNotGiven.
 func PeerWarnings(f *Folder) (out []source.Problem) {
 	for _, name := range PeersNotGiven(f.Sketch) {
 		text := fmt.Sprintf("connections with the peer %q are not judged; give --peer %[1]s=PATH", name)

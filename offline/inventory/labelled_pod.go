@@ -90,7 +90,7 @@ func (s set) String() string {
 	return strings.Join(parts, ",")
 }
 
-// pod is a Pod with the judgement of its labels. Each of usable, trusted and naming is a part of the one before.
+// pod is a LabelledPod with the judgement of its labels. Each of usable, trusted and naming is a part of the one before.
 type pod struct {
 	LabelledPod
 	ownerKind, ownerName string
@@ -98,7 +98,7 @@ type pod struct {
 	usable  set // not ignored
 	trusted set // nothing in the pod itself speaks against them
 	naming  set
-	kept    set // by Options.Keep or Options.Narrow
+	kept    set // by SelectorOptions.Keep or SelectorOptions.Narrow
 	fixed   set // those of its owner's selector, which never change
 	roles   set // what tells it from other pods of its application
 

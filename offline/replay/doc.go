@@ -8,7 +8,7 @@
 // # Neighbours
 //
 // cli/cmd and cli/recording give it the traffic of weir policy diff --replay and unused. Packages suggest,
-// denials, staged, settled and blocked judge the rows of a history with it (rows.go). offline/simulate resolves the
+// denials and staged judge the rows of a history with it (rows.go). offline/simulate resolves the
 // policies, and policy/explain judges.
 //
 // # Rules

@@ -22,7 +22,7 @@ var (
 	errUnknownPod = errors.New("the node did not know a pod, which was too new or gone")
 )
 
-// AddRecord takes the rows of a history. It is for Weir's own programs.
+// AddRecord takes the rows of a history.
 func (r *Recording) AddRecord(record *history.Record) {
 	r.record = record
 	r.events += uint64(len(record.Rows()))
@@ -87,7 +87,7 @@ type Verdict struct {
 // IsPartial reports whether the policies allow only a part of what a widened row stands for.
 func (v Verdict) IsPartial() bool { return errors.Is(v.Unjudged, errWidened) }
 
-// Judge calls visit for each connection. It is for Weir's own programs.
+// Judge calls visit for each connection.
 func Judge(all []*traffic.Connection, s simulate.Sketch, visit func(*traffic.Connection, Verdict)) (warnings []string, err error) {
 	r := NewRecording()
 	j := newJudge(s)

@@ -9,7 +9,7 @@ import (
 )
 
 // CoverageOfChange says what a record covers of the difference between two sets of policies.
-// The record of one namespace suffices if only the policies of that namespace differ. It is for Weir's own programs.
+// The record of one namespace suffices if only the policies of that namespace differ.
 func CoverageOfChange(record *history.Record, old, now []*types.Policy) history.Summary {
 	if record.Namespace == "" {
 		return record.Summary("")

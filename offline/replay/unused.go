@@ -41,7 +41,7 @@ type part struct {
 }
 
 // FindUnused judges by the present policies, because the positions of recorded rules shift with each edit.
-// A rule counts as used if a connection of its pods cannot be judged. It is for Weir's own programs.
+// A rule counts as used if a connection of its pods cannot be judged.
 func FindUnused(all []*traffic.Connection, s simulate.Sketch) (found []Unused, err error) {
 	var parts []*part
 	s.Policies, parts = splitRules(s.Policies)

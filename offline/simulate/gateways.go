@@ -102,7 +102,7 @@ func nodeInWords(e *plan.Exit) string {
 	return "a node with " + strings.ReplaceAll(selector.String(), labels.SourceNode+":", "")
 }
 
-// Gateway returns the way of a connection through an egress gateway. Its type is for Weir's own programs.
+// Gateway returns the way of a connection through an egress gateway.
 func (c *Cluster) Gateway(from, to End) egress.Path {
 	if !from.Pod || !to.Labels.HasWorld() {
 		return egress.Path{}

@@ -36,7 +36,7 @@ func (s Sketch) catalog() target.Catalog {
 // Catalog returns the cluster's Services and Ingresses.
 func (c *Cluster) Catalog() target.Catalog { return c.world.Catalog }
 
-// FrontendAt returns the port of a Service that a pod reaches at an end. It is for Weir's own programs.
+// FrontendAt returns the port of a Service that a pod reaches at an end.
 func (c *Cluster) FrontendAt(to End, proto wtypes.Proto, port uint16) (Frontend, bool) {
 	if to.Pod || to.Cluster != "" || slices.Contains(c.world.setup.DNSCache, to.Addr) {
 		return Frontend{}, false

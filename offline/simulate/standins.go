@@ -23,12 +23,12 @@ var usualDNS = &workload.Service{
 }
 
 // StandIns returns the DNS caches, and what is known of the nodes. The
-// cluster's own verdicts leave them out. It is for Weir's own programs.
+// cluster's own verdicts leave them out.
 func (c *Cluster) StandIns() (*standin.Set, standin.Setup) {
 	return c.world.standIns, c.world.setup
 }
 
-// StandIns returns the DNS caches. It is for Weir's own programs.
+// StandIns returns the DNS caches.
 func (s Sketch) StandIns() *standin.Set {
 	services := slices.Collect(maps.Values(s.Services))
 	if !slices.ContainsFunc(services, func(one *workload.Service) bool { return standin.ServesDNS(one) && !standin.IsUpstream(one) }) {

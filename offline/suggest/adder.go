@@ -14,7 +14,7 @@ import (
 )
 
 // Adder is Allow for the connections of a history. Its selectors are those of FromHistory, so they keep a pod's
-// neighbours out. It is for Weir's own programs.
+// neighbours out.
 type Adder struct {
 	// MayOpenToWorld lets a client of a public port stand for all outside clients.
 	MayOpenToWorld bool

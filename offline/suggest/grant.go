@@ -25,7 +25,7 @@ type Peers struct {
 	BlocksHoldPods bool
 }
 
-// Grant is one rule whose ends the caller has chosen. It is for Weir's own programs.
+// Grant is one rule whose ends the caller has chosen.
 type Grant struct {
 	Name      string // of its policy
 	Subject   Pods

@@ -12,7 +12,7 @@ import (
 // Settling is the result for one workload.
 type Settling string
 
-// The values of Status.
+// The values of Settling.
 const (
 	Settled   Settling = "settled"
 	Changing  Settling = "still changing"

@@ -11,7 +11,7 @@ import (
 	"github.com/weirnet/weir/pkg/history"
 )
 
-// FromHistory is From for the connections of a history. cluster may be nil. It is for Weir's own programs.
+// FromHistory is From for the connections of a history. cluster may be nil.
 func FromHistory(all []*traffic.Connection, cluster *inventory.Inventory, o Options) (Result, error) {
 	m, err := newMaker(o, cluster)
 	if err != nil {

@@ -37,7 +37,7 @@ type Options struct {
 	DNS bool
 	// Namespace is the only one that gets policies; empty: all do.
 	Namespace string
-	// Layout is for Weir's own programs.
+	// Layout says how rules are divided into policies.
 	Layout proposal.Layout
 }
 
@@ -46,7 +46,7 @@ type Result struct {
 	Objects  []k8s.Object
 	Notes    []string // what is allowed more widely than it was recorded, and what was left out
 	Warnings []string // what the policies may cut, and what they allow far too widely
-	// Proposal has the Objects with their workloads and comments. It is for Weir's own programs.
+	// Proposal has the Objects with their workloads and comments.
 	Proposal proposal.Proposal
 }
 
@@ -198,7 +198,7 @@ type maker struct {
 	portNotes []string // for its next rule
 
 	oneSubject      bool // the result has one policy, so its notes need not name it
-	narrowSelectors bool // see selectors.Options
+	narrowSelectors bool // see inventory.SelectorOptions
 }
 
 var directions = []types.Direction{types.Ingress, types.Egress}

@@ -155,7 +155,7 @@ type explainer interface {
 	Explain(q why.Question) (target.Result, error)
 }
 
-// eventSource gives the data plane's events with their names; hubble/ring implements it.
+// eventSource gives the data plane's events with their names; pkg/flow/ring implements it.
 type eventSource interface {
 	// Follow calls flush as soon as no later event can be missed, then emit for
 	// every wanted event, and flush again when it has caught up.

@@ -17,7 +17,7 @@ import (
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 )
 
-// ready is an endpoint's row of which there is nothing to tell.
+// readyRow is an endpoint's row of which there is nothing to tell.
 func readyRow(id uint16, change func(*endpoint.Row)) *endpoint.Row {
 	r := &endpoint.Row{
 		State: regeneration.StateReady, Wish: endpoint.Wish{Identity: 300},

@@ -17,7 +17,7 @@ import (
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
-// following is a Watcher that has seen the pod db at the address remotePod.
+// following is a DropWatcher that has seen the pod db at the address remotePod.
 type following struct {
 	*DropWatcher
 	rows *tables.Tables

@@ -70,7 +70,7 @@ type DropWatcher struct {
 	vacated map[netip.Addr]vacancy
 }
 
-// NewDropWatcher returns a Watcher that finds the owners of addresses with lookup.
+// NewDropWatcher returns a DropWatcher that finds the owners of addresses with lookup.
 func NewDropWatcher(lookup func(netip.Addr) ipcache.Entry) *DropWatcher {
 	return &DropWatcher{lookup: lookup, streaks: map[streakKey]*streak{}, vacated: map[netip.Addr]vacancy{}}
 }

@@ -93,8 +93,8 @@ func newStatus(s snapshot, network Network, paths []path) *Status {
 	return status
 }
 
-// Between says how this node sends the packets between two addresses, and is Plain for those that
-// the tunnel does not carry. It is None if encryption is off, if the packets stay on this node, or if
+// Between says how this node sends the packets between two addresses, and is PathPlain for those that
+// the tunnel does not carry. It is PathNone if encryption is off, if the packets stay on this node, or if
 // they do not pass it.
 func (m *Manager) Between(a, b netip.Addr) types.PathState { return m.Status().between(a, b) }
 

@@ -29,7 +29,7 @@
 // in the state restoring; the policy slot is read from the kernel's endpoint
 // configuration, so that the former policy stays in force until the next build. A record
 // of another boot is ignored. A record that cannot be used is set aside, and
-// endpoint/survey makes a new one from the kernel.
+// endpoint/restorer makes a new one from the kernel.
 //
 // # Try it
 //

@@ -9,7 +9,7 @@
 //
 // # Neighbours
 //
-// Modules of floors 3 to 5 set and clear warnings; pkg/api folds the list
+// The agent's modules set and clear warnings; pkg/api folds the list
 // into the status of the API.
 //
 // # Rules

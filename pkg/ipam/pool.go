@@ -15,7 +15,7 @@ var (
 	ErrNotInPool = errors.New("not in pool")
 )
 
-// Pool is the state of one prefix. The zero value is not usable; see New.
+// Pool is the state of one prefix. The zero value is not usable; see NewPool.
 type Pool struct {
 	name    string
 	prefix  netip.Prefix

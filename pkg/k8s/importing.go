@@ -14,7 +14,6 @@ import (
 
 // Follow lists and watches the resource until ctx ends. It gives each complete list to replace, and
 // each later change to take. It gives failures to state, and nil whenever a watch has begun.
-// It is for Weir's own programs.
 func (r Resource[T]) Follow(ctx context.Context, replace func([]T), take func(v T, deleted bool), state func(error)) {
 	var err error
 	for pause := (backoff{}); ctx.Err() == nil; pause.waitAfter(ctx, err) {
@@ -30,7 +29,7 @@ func (r Resource[T]) Follow(ctx context.Context, replace func([]T), take func(v 
 	}
 }
 
-// Ping asks the server for a list without objects. It is for Weir's own programs.
+// Ping asks the server for a list without objects.
 func (r Resource[T]) Ping(ctx context.Context) error {
 	_, err := r.c.list(ctx, r.path, "none", func([]byte) error { return nil })
 	return err
@@ -47,7 +46,7 @@ func Denied(err error) bool {
 }
 
 // ClaimIdentity is Store.Claim for a caller that follows the identities itself, and so knows
-// which numbers are taken. A new identity gets the metadata. It is for Weir's own programs.
+// which numbers are taken. A new identity gets the metadata.
 func (o Own) ClaimIdentity(ctx context.Context, set labels.LabelArray, meta metav1.ObjectMeta, taken map[identity.NumericIdentity]bool) (v1alpha1.WeirIdentity, error) {
 	meta.Name = identityName(set)
 	for candidate := range store.Candidates(set, 0) {

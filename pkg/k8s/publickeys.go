@@ -14,7 +14,7 @@ import (
 // keyAnnotation of a WeirNode has the record of its keys. As an annotation it needs no newer CRD, and older agents keep it.
 const keyAnnotation = "weir.dev/encryption"
 
-// KeyExchange returns the WeirNodes as the store of public keys. It is for Weir's own programs.
+// KeyExchange returns the WeirNodes as the store of public keys.
 func (c *Client) KeyExchange(node string) encryption.Exchange {
 	return annotationExchange{c, node, keyAnnotation}
 }

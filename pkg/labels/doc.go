@@ -9,7 +9,7 @@
 //
 // # Neighbours
 //
-// Read by every layer; it imports nothing of the project.
+// Read by most other packages; it imports nothing of the project.
 //
 // # Rules
 //

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// NamesNamespace has the Annotation.
+	// NamesNamespace has the NamesAnnotation.
 	NamesNamespace = "kube-system"
 	// NamesAnnotation lists the further names of the cluster, with commas.
 	NamesAnnotation = "weir.dev/cluster-names"

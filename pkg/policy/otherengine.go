@@ -7,7 +7,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
-// Beside returns the policy for a subject that another engine governs too. It is for Weir's own programs.
+// Beside returns the policy for a subject that another engine governs too.
 func (sp *SelectorPolicy) Beside(engine otherengine.Engine, policies []*types.Policy) *SelectorPolicy {
 	out := *sp
 	out.Subject.Engine = engine

@@ -1,6 +1,6 @@
 package types
 
-// PathState says how packets travel. Only Plain lets one leave unencrypted.
+// PathState says how packets travel. Only PathPlain lets one leave unencrypted.
 type PathState uint8
 
 // The states.
@@ -15,12 +15,12 @@ const (
 // PathStates returns the states of a path to another node.
 func PathStates() []PathState { return []PathState{PathEncrypted, PathWaiting, PathClosed, PathPlain} }
 
-// String is empty for None.
+// String is empty for PathNone.
 func (s PathState) String() string {
 	return [...]string{"", "encrypted", "waiting", "closed", "plain"}[s]
 }
 
-// Explanation returns a line for people; it is empty for None.
+// Explanation returns a line for people; it is empty for PathNone.
 func (s PathState) Explanation() string {
 	return [...]string{
 		PathEncrypted: "path: encrypted by WireGuard",

@@ -64,7 +64,7 @@ type TunnelDescription struct {
 	Unsent [2][]byte       `json:"unsent"`
 }
 
-// Send moves the tunnel to the process that calls Receive. After an error the tunnel goes on here. c needs a deadline.
+// Send moves the tunnel to the process that calls ReceiveTunnel. After an error the tunnel goes on here. c needs a deadline.
 func (t OpenTunnel) Send(c *net.UnixConn) error {
 	return t.Move(func(sockets [2]*net.TCPConn, unsent [2][]byte) error {
 		state, err := json.Marshal(t.State())

@@ -5,7 +5,7 @@
 //
 // # Neighbours
 //
-// The package speaker chooses routers and prefixes.
+// speaker/cmd chooses routers and prefixes.
 //
 // # Rules
 //

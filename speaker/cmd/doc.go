@@ -1,4 +1,4 @@
-// Package speaker announces load balancer addresses. It reads the API server itself and stores its
+// Package cmd is weir-speaker, which announces load balancer addresses. It reads the API server itself and stores its
 // plan, so announcements and failover need neither the agent nor the server.
 //
 // One loop makes a plan from the objects, and applies it to ARP and NDP (layer2.go) and to BGP
@@ -10,8 +10,8 @@
 //
 // # Neighbours
 //
-// plan decides, gossip says which speakers live, rollcall says what they announce, neighbor and bgp send,
-// and files connects it to the agent.
+// pkg/service/speaker decides, and has the files that the agent shares. speaker/gossip says which speakers live and
+// what they announce, and speaker/neighbor and speaker/bgp send.
 //
 // # Rules
 //

@@ -82,7 +82,7 @@ type rival struct {
 	parts         map[int][]byte // of that one
 }
 
-// NewRollCall returns a Call that neither asks nor answers before Start and Update.
+// NewRollCall returns a RollCall that neither asks nor answers before Start and Update.
 func NewRollCall(node, key string) *RollCall {
 	return &RollCall{
 		node:   node,

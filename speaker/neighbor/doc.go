@@ -9,7 +9,7 @@
 //
 // # Neighbours
 //
-// The package speaker chooses addresses and devices.
+// speaker/cmd chooses addresses and devices.
 //
 // # Rules
 //

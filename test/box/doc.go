@@ -10,7 +10,7 @@
 //
 // # Neighbours
 //
-// The tests in test/node and test/cluster use it; it uses cli/lab, cli/lab and pkg/api/client.
+// The tests in test/node and test/cluster use it; it uses cli/lab and pkg/api/client.
 //
 // # Rules
 //

@@ -8,7 +8,7 @@
 //
 // # Neighbours
 //
-// It uses test/box, cli/lab, cli/lab and the binaries of "make build".
+// It uses test/box, cli/lab and the binaries of "make build".
 //
 // # Rules
 //

@@ -251,7 +251,7 @@ func TestN54AFloodHidesNoOtherVerdict(t *testing.T) {
 	}})
 	hostile, web, client := b.Add(lab.Pod{Namespace: "x", Name: "hostile"}), b.Add(lab.Pod{Namespace: "x", Name: "web", Ports: []lab.Port{http80}}), b.Add(lab.Pod{Namespace: "x", Name: "client"})
 	b.InForce(2)
-	// Not by probe.Follow: that one ends if the flood has events left out.
+	// Not by lab.Follow: that one ends if the flood has events left out.
 	var mu sync.Mutex
 	told := map[uint16]int{} // verdicts about the client's packets, by source port
 	started, monitored := make(chan struct{}), make(chan error, 1)

@@ -10,7 +10,7 @@ const Others = ({ others }) => others.length > 0 && html`<div class="notice othe
   <ul>${others.map((o) => html`<li>${o.from.join(", ")} → ${o.to.join(", ")} ${o.ports}${o.family && ` in ${o.family}`}: ${o.verdict}</li>`)}</ul>
 </div>`;
 
-/** @param {{yaml?: string, obstacles?: string[], notes?: string[], others?: Other[]}} remedy as package remedy writes it */
+/** @param {{yaml?: string, obstacles?: string[], notes?: string[], others?: Other[]}} remedy as RemedyFor in offer.go writes it */
 export function Remedy({ yaml, obstacles, notes = [], others = [] }) {
   const [label, setLabel] = useState("Copy");
   const text = useRef(null);

@@ -24,7 +24,7 @@ type Local struct {
 	Services []*corev1.Service
 	Slices   []*discoveryv1.EndpointSlice
 
-	// Only ClusterSet reads these.
+	// Only PlanClusterSet reads these.
 	Namespaces  map[string]bool // those that take new objects
 	Exports     []*mcs.ServiceExport
 	Imports     []*mcs.ServiceImport

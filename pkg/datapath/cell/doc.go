@@ -9,7 +9,7 @@
 //
 // # Neighbours
 //
-// It provides the maps and the orchestrator to the cells of policy, endpoint, hubble
+// It provides the maps and the orchestrator to the cells of policy, endpoint, flow
 // and api.
 //
 // # Rules

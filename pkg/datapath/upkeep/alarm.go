@@ -28,7 +28,7 @@ const (
 // Alarm is a notice that may concern an object of Weir.
 type Alarm struct {
 	Damage Damage
-	Link   int    // index, for Hooks and Link; 0: any link
+	Link   int    // index, for DamageHooks and DamageLink; 0: any link
 	Who    string // the process that made the change; empty: not known
 }
 

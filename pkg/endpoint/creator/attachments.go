@@ -26,7 +26,7 @@ type manager interface {
 	Delete(ctx context.Context, e *endpoint.Endpoint, reason string) error
 }
 
-// linkOwner is ownership.Owner.
+// linkOwner is regenerator.Owner.
 type linkOwner interface {
 	Admit(ctx context.Context, r *Request) (*endpoint.Endpoint, error)
 	Claim(owner, pod, lease string, addrs ...netip.Addr) (l ipam.Lease, made bool, err error)

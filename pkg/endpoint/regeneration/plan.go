@@ -32,7 +32,7 @@ func (l Layout) Addrs() []netip.Addr {
 	return as
 }
 
-// PlanInput is what Build compares.
+// PlanInput is what Plan compares.
 type PlanInput struct {
 	Level    Level
 	Realized *Layout // what the kernel has; nil: nothing yet, or not known after a restart

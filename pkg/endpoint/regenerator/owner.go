@@ -27,7 +27,7 @@ type Owner interface {
 	// Unprotected handles a link that has lost its programs, and returns the error to report.
 	Unprotected(ifindex int, cause error) error
 
-	// The link, as in regenerator.Links.
+	// The link, as in Links.
 	Find(l endpoint.Link) (link.Host, error)
 	LinkExists(l endpoint.Link) (bool, error)
 	Configure(r *endpoint.Row) (wait func() error)

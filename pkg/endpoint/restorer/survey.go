@@ -74,7 +74,7 @@ type Orphan struct {
 	Reason string
 }
 
-// Survey is what Take found.
+// Survey is what TakeSurvey found.
 type Survey struct {
 	Records []endpoint.Record // by number, including records made from the kernel
 	Bad     []*atomicfile.Damage

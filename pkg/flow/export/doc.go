@@ -3,11 +3,11 @@
 // # What
 //
 // An Exporter follows a settings file with a list of exports. Each export has filters, a
-// mask and a file of JSON lines in the form of flow/wire.
+// mask and a file of JSON lines in the form of flow.ToEvent.
 //
 // # Neighbours
 //
-// Each export is a reader of hubble/ring. Problems are warnings of package health.
+// Each export is a reader of pkg/flow/ring. Problems are warnings of package health.
 //
 // # Rules
 //

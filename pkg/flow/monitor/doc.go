@@ -9,8 +9,8 @@
 // # Neighbours
 //
 // Reads maps/eventsmap (the ring) and maps/metricsmap (the count of events that found no
-// room), through small interfaces. Its events get names from hubble/parser
-// and are kept by hubble/ring.
+// room), through small interfaces. Its events get names from pkg/flow/parser
+// and are kept by pkg/flow/ring.
 //
 // # Rules
 //

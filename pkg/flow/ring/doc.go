@@ -7,7 +7,7 @@
 //
 // # Neighbours
 //
-// Holds the flows that hubble/parser makes; the packages of floor 4 read it.
+// Holds the flows that pkg/flow/parser makes; the APIs, the exports and the metrics read it.
 //
 // # Rules
 //

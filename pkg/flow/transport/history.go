@@ -11,7 +11,7 @@ import (
 	"github.com/weirnet/weir/pkg/history"
 )
 
-// History returns the record of an agent or a relay. It is for Weir's own programs.
+// History returns the record of an agent or a relay.
 func (c *Client) History(ctx context.Context, r *flowv1.GetHistoryRequest) (*history.Record, error) {
 	record, err := c.ReadHistory(ctx, r, history.Read)
 	if err == nil && c.copies != nil {
@@ -29,10 +29,10 @@ type historyCopies interface {
 	Complete(ctx context.Context, answer *history.Record, namespace string)
 }
 
-// SetHistoryCopies lets History complete its answers; nil: it does not. It is for Weir's own programs.
+// SetHistoryCopies lets History complete its answers; nil: it does not.
 func (c *Client) SetHistoryCopies(copies historyCopies) { c.copies = copies }
 
-// ReadHistory is History with another reader of the text. It is for Weir's own programs.
+// ReadHistory is History with another reader of the text.
 func (c *Client) ReadHistory(ctx context.Context, r *flowv1.GetHistoryRequest,
 	read func(io.Reader) (*history.Record, error)) (*history.Record, error) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -49,7 +49,7 @@ func (c *Client) ReadHistory(ctx context.Context, r *flowv1.GetHistoryRequest,
 	return read(text)
 }
 
-// ServeHistory answers a call of GetHistory with the record that get returns. It is for Weir's own programs.
+// ServeHistory answers a call of GetHistory with the record that get returns.
 func ServeHistory(r *flowv1.GetHistoryRequest, out *connect.ServerStream[flowv1.GetHistoryResponse],
 	get func(since time.Time) (*history.Record, error)) error {
 	var since time.Time

@@ -81,7 +81,7 @@ func stockFilters(list []*flowpb.FlowFilter) (out []flow.Filter, err error) {
 	return out, nil
 }
 
-// valueText writes a value as package filter reads it.
+// valueText writes a value as flow.CompileFilters reads it.
 func valueText(field protoreflect.FieldDescriptor, v protoreflect.Value) string {
 	if enum := field.Enum(); enum != nil && enum.Name() != "DropReason" {
 		if known := enum.Values().ByNumber(v.Enum()); known != nil {

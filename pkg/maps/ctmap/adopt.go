@@ -8,8 +8,8 @@ import (
 
 // Adopt writes the entry of a direct flow that is older than the programs, which judge it at its next
 // packet. Only the ends, Protocol, Expires, SeenReply, Established, Exempt and InitiatorClosing of f count.
-// fromOutside says that the initiator is neither the node nor one of its pods. Adopt is for Weir's own
-// programs; it returns the bytes for a backup.
+// fromOutside says that the initiator is neither the node nor one of its pods. Adopt returns the bytes
+// for a backup.
 func (c *Map) Adopt(f Flow, fromOutside bool) (key [40]byte, value [56]byte, err error) {
 	e := entry{Expires: f.Expires, Flags: viaStack}
 	low, high := f.Initiator, f.Responder

@@ -20,8 +20,8 @@ type backups interface {
 	CountLost() func(left int)
 }
 
-// UseBackups makes all methods see the flows that were evicted but have a backup. It is for Weir's
-// own programs, which call it before any other method.
+// UseBackups makes all methods see the flows that were evicted but have a backup. It must be called
+// before any other method.
 func (c *Map) UseBackups(b backups) { c.backups = b }
 
 // scan is one reading of a table and its backups.

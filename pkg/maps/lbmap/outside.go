@@ -282,8 +282,7 @@ type losses interface {
 	CountLost() func(left int)
 }
 
-// CountLosses makes Expire count lost connections. It is for Weir's own programs, which call it
-// before Expire.
+// CountLosses makes Expire count lost connections. It must be called before Expire.
 func (o *Outside) CountLosses(l losses) { o.losses = l }
 
 // Expire deletes the entries of ended flows. now is that of bpf.FlowTime.

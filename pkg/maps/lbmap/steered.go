@@ -29,7 +29,6 @@ func prefixKeyOf(p netip.Prefix) prefixKey {
 }
 
 // SetSteered gives the sources with which a translated packet is routed a second time; see bpf/lib/steer.h.
-// It is for Weir's own programs.
 func (o *Outside) SetSteered(sources []netip.Prefix, except []netip.Addr) error {
 	have := map[prefixKey]uint32{}
 	if err := bpf.Each(o.steered, func(k prefixKey, value uint32) { have[k] = value }); err != nil {

@@ -67,7 +67,7 @@ func (c *Config) SetChained(proxy, antiSpoof bool) error {
 func (c *Config) SetUnguarded(id uint16, on bool) error { return c.setFlag(id, flagUnguarded, on) }
 
 // SetBalanced chooses whether Weir, and not kube-proxy, translates the new flows of an audited endpoint in chained
-// mode. With NodeID it holds for all endpoints. It is for Weir's own programs.
+// mode. With NodeID it holds for all endpoints.
 func (c *Config) SetBalanced(id uint16, on bool) error { return c.setFlag(id, flagBalanced, on) }
 
 // Balanced returns the value of SetBalanced, or false if the map is closed.

@@ -17,7 +17,7 @@ const PeerLabel = servicemark.PeerLabel
 // peer's Nodes, by which the peer recognises itself.
 const WitnessLabel = "weir.net/peer-witness"
 
-// Qualify returns the name that a peer's node or pod has in this cluster, such as "n1@west". podname takes it apart.
+// Qualify returns the name that a peer's node or pod has in this cluster, such as "n1@west". pkg/mesh takes it apart.
 func Qualify(name, peer string) string { return name + "@" + peer }
 
 // CopyName returns the name for the copy of a peer's object. It cannot be that of an agent's slice,

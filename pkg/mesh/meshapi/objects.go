@@ -47,7 +47,7 @@ func PeerOf(d k8s.Document) PeerVerdicts {
 			KnownAs string `json:"knownAs"`
 		} `json:"status"`
 	}
-	_ = d.Decode(&object) // see the package's rules
+	_ = d.Decode(&object) // see the package's comment
 
 	p := PeerVerdicts{Name: d.Name, KnownAs: object.Status.KnownAs, JoinedAs: annotationsOf(d)[mesh.PeerAnnotation]}
 	for _, text := range object.Spec.PodCIDRs {
@@ -89,6 +89,6 @@ func annotationsOf(d k8s.Document) map[string]string {
 			Annotations map[string]string `json:"annotations"`
 		} `json:"metadata"`
 	}
-	_ = d.Decode(&object) // see the package's rules
+	_ = d.Decode(&object) // see the package's comment
 	return object.Metadata.Annotations
 }

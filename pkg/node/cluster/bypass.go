@@ -25,7 +25,7 @@ type Bypass struct {
 	Ready   func() bool
 	Rejudge func() error // makes open flows be judged again
 
-	Exits *outside.Exits // for Weir's own programs; may be nil
+	Exits *outside.Exits // may be nil
 	Log   *slog.Logger
 
 	firewall *firewall

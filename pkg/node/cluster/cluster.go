@@ -46,7 +46,7 @@ type Settings struct {
 	NodePorts     bool // other nodes forward outside clients; see workload.OutsideSource
 	KubeProxy     bool // kube-proxy does so, and the clients that it masquerades get the same source
 	Tunnel        TunnelSettings
-	Encryption    encryption.Settings // of the tunnel; for Weir's own programs
+	Encryption    encryption.Settings // of the tunnel
 
 	Masquerade    bool
 	Persistent    bool           // see ruleset.Rules
@@ -54,8 +54,8 @@ type Settings struct {
 
 	Chained chained.Settings
 
-	OutsideTraffic outside.Mode   // for Weir's own programs
-	Egress         ruleset.Egress // likewise
+	OutsideTraffic outside.Mode
+	Egress         ruleset.Egress
 }
 
 // addressBook is ipcache.

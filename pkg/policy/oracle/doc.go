@@ -12,7 +12,7 @@
 // # Neighbours
 //
 // Tests of policy, of the data plane and of the policy cases compare with it. It
-// imports floor 0 only, so that it cannot inherit a bug from the resolver.
+// imports only basic types and labels, so that it cannot inherit a bug from the resolver.
 //
 // # Rules
 //

@@ -20,7 +20,7 @@ const (
 )
 
 // KeyExchange returns etcd as the store of public keys, without waiting for it. The end of its
-// Watch closes the connections. It is for Weir's own programs.
+// Watch closes the connections.
 func (a Access) KeyExchange(node string) (encryption.Exchange, error) {
 	client, err := a.connect()
 	if err != nil {

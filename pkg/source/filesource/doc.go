@@ -17,7 +17,7 @@
 // # Neighbours
 //
 // pkg/source/cell starts it; the API puts and deletes policies through it, lists the
-// sources and accepts them; cli reads a folder with Load. filesource/lastgood stores the
+// sources and accepts them; cli reads a folder with Load. pkg/source/lastgood stores the
 // versions in force on disk. Warnings go to pkg/health.
 //
 // # Rules
