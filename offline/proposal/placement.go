@@ -78,7 +78,7 @@ func (r NewRule) Isolating(policies []*types.Policy) (found []*types.Policy) {
 	return found
 }
 
-// PolicyNames returns those of some policies.
+// PolicyNames returns the names of some policies.
 func PolicyNames(policies []*types.Policy) (names []types.Resource) {
 	for _, p := range policies {
 		names = append(names, p.Resource)

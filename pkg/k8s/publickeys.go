@@ -19,7 +19,7 @@ func (c *Client) KeyExchange(node string) encryption.Exchange {
 	return annotationExchange{c, node, keyAnnotation}
 }
 
-// ModeExchange is the same for the records of pkg/chained/connections.
+// ModeExchange is the same for the records of connections.MasqueradeWatcher.
 func (c *Client) ModeExchange(node string) encryption.Exchange {
 	return annotationExchange{c, node, "weir.dev/masquerading"}
 }

@@ -30,7 +30,7 @@ type Proxy interface {
 	Stop() error
 }
 
-// Uninstaller is a node on which no agent runs.
+// Uninstaller detaches Weir from a node on which no agent runs.
 type Uninstaller struct {
 	Links []int // indexes of the links that have Weir's programs
 	Root  bpf.Root

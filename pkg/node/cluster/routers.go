@@ -16,7 +16,7 @@ import (
 // codeRouterPod is the code of the warning that a prefix of a router pod is not routed.
 const codeRouterPod = "router-pod"
 
-// routerTracker is pkg/node/routerpod.
+// routerTracker is the Tracker of pkg/node/routerpod.
 type routerTracker interface {
 	Placements() []routerpod.Placement
 	Admit(ctx context.Context, links map[netip.Prefix]int) (repaired bool, err error)

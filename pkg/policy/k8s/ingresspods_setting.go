@@ -11,7 +11,7 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 )
 
-// IngressPodsHelp describes the setting and the flags of that name.
+// IngressPodsHelp describes the setting ingress-pods and the flags of that name.
 const IngressPodsHelp = "the pods of your gateway, which the entity ingress then matches; " +
 	"an entry is NAMESPACE/KEY=VALUE, with further labels joined by +"
 
