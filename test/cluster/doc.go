@@ -4,7 +4,7 @@
 //
 // Policy across nodes, routes that follow the Node objects, cuts and stopped agents, forged
 // sources, masquerading, the tunnel, probes of broken paths, and stores that go away or change under traffic.
-// docs/testing.md names the test of each failure.
+// TestFailuresOfACluster has a step for most failures.
 //
 // # Neighbours
 //
