@@ -115,14 +115,15 @@ func (s *adviceScene) suggest(flags ...string) string {
 	}
 
 	var out bytes.Buffer
-	a := &app{out: &out, errOut: &out}
+	a := &app{out: &out, errOut: &out, args: append([]string{"policy", "suggest"}, flags...)}
 	var q historyQuery
 	o := suggest.Options{DNS: true}
-	c := &cobra.Command{}
+	c := &cobra.Command{Use: "weir"}
 	q.flags(c, "")
 	c.Flags().String(outputDirFlag, "", "")
 	c.Flags().BoolVar(&o.Layout.DefaultDeny, "default-deny", false, "")
 	c.Flags().BoolVar(&o.Layout.PerNamespace, "per-namespace", false, "")
+	addPlatformFlags(c, &o.Layout)
 	replace := c.Flags().Bool("replace", false, "")
 	groups := c.Flags().StringSlice("group-namespaces", nil, "")
 	require.NoError(s, c.ParseFlags(flags))

@@ -301,7 +301,7 @@ func followConfigured(s *adviceScene, address, warning string) {
 }
 
 func TestAdviceWorksWhenItIsFollowed(t *testing.T) {
-	for _, c := range slices.Concat(adviceCases, repairAdviceCases, namespaceAdviceCases) {
+	for _, c := range slices.Concat(adviceCases, repairAdviceCases, namespaceAdviceCases, platformAdviceCases) {
 		t.Run(c.name, func(t *testing.T) { c.follow(newAdviceScene(t)) })
 	}
 }
@@ -319,7 +319,7 @@ var adviceForAgents = []string{"weir flows history lists those"}
 
 func TestEachWarningWithAFlagOrACommandHasAnAdviceCase(t *testing.T) {
 	known := slices.Concat(noAdvice, adviceForAgents)
-	for _, c := range slices.Concat(adviceCases, repairAdviceCases, namespaceAdviceCases) {
+	for _, c := range slices.Concat(adviceCases, repairAdviceCases, namespaceAdviceCases, platformAdviceCases) {
 		known = append(known, c.texts...)
 	}
 

@@ -74,7 +74,8 @@ func (f *deniedFlags) check(c *cobra.Command, isLive bool) error {
 		return usageError{"--into is empty; give the directory that holds the policies"}
 	}
 
-	for _, name := range []string{"kind", "max-addresses", "dns", "output-dir", "per-namespace", "shared", "default-deny", "replace", "require-settled", "group-namespaces"} {
+	for _, name := range []string{"kind", "max-addresses", "dns", "output-dir", "per-namespace", "shared", "default-deny", "replace", "require-settled", "group-namespaces",
+		"trust", "open-to-all", "revoke"} {
 		if c.Flags().Changed(name) {
 			return usageError{fmt.Sprintf("--%s is for whole policies, but %s only adds rules; leave it out", name, f.mode())}
 		}

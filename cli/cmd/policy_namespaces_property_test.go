@@ -94,9 +94,26 @@ func inAudit(policies shopPolicies, calls []shopCall) (events [][]gen.Event) {
 	return events
 }
 
+// drawPlatformFlags chooses among the ends of the first two calls. The second one then goes through a Service.
+func drawPlatformFlags(t *rapid.T, recorded []shopCall) (flags []string) {
+	if namespace, _, _ := strings.Cut(recorded[0].from.Pod, "/"); rapid.Bool().Draw(t, "trusts") {
+		names := []string{namespace}
+		if namespace[0] != 'p' { // it may be in the group
+			names = append(names, namespace+"/"+filepath.Base(recorded[0].from.Workload))
+		}
+		flags = append(flags, "--trust", rapid.SampledFrom(names).Draw(t, "trusted"))
+	}
+
+	if server := &recorded[1].to; server.Pod[0] != 'p' && rapid.Bool().Draw(t, "opens") {
+		server.Service = filepath.Dir(server.Pod) + "/shared"
+		flags = append(flags, "--open-to-all", server.Service)
+	}
+	return flags
+}
+
 func TestPoliciesForNamespacesOpenNothingThatTheUserHasClosed(t *testing.T) {
 	allCalls := callsBetween(slices.Concat(recordedInNamespaces, unrecordedInNamespaces))
-	narrowed := 0
+	narrowed, trusted, opened := 0, 0, 0
 
 	rapid.Check(t, func(rt *rapid.T) {
 		recorded := rapid.SliceOfN(rapid.SampledFrom(callsBetween(recordedInNamespaces)), 4, 12).Draw(rt, "recorded")
@@ -106,6 +123,8 @@ func TestPoliciesForNamespacesOpenNothingThatTheUserHasClosed(t *testing.T) {
 			recorded = append(recorded, shopCall{recordedInNamespaces[4], recordedInNamespaces[5], somePorts[0]})
 			flags = append(flags, "--group-namespaces", "purpose=preview")
 		}
+
+		platformFlags := drawPlatformFlags(rt, recorded)
 
 		own := map[string]string{}
 		for i := range rapid.IntRange(1, 3).Draw(rt, "policies") {
@@ -117,6 +136,11 @@ func TestPoliciesForNamespacesOpenNothingThatTheUserHasClosed(t *testing.T) {
 			top := repositoryOf(t, files)
 			args := []string{"policy", "suggest", savedRecord(t, recordOf(events...)), "--output-dir", filepath.Join(top, "p")}
 			code, out, errOut := runWeir(t, append(args, flags...)...)
+			if i := slices.Index(flags, "--open-to-all"); i >= 0 && code != exitOK && !strings.Contains(errOut, "nothing to suggest") {
+				require.Regexp(rt, "that would widen|there is nothing to open", errOut)
+				require.Equal(rt, files, filesIn(t, top))
+				code, out, errOut = runWeir(t, append(args, flags[:i]...)...)
+			}
 			if code != exitOK {
 				require.Contains(rt, errOut, "nothing to suggest")
 			}
@@ -127,11 +151,14 @@ func TestPoliciesForNamespacesOpenNothingThatTheUserHasClosed(t *testing.T) {
 		files := maps.Clone(own)
 		arriveLater := rapid.Bool().Draw(rt, "later")
 		if arriveLater {
+			if rapid.Bool().Draw(rt, "chosen first") {
+				flags, platformFlags = append(flags, platformFlags...), nil
+			}
 			files, _ = suggest(map[string]string{"p/none.yaml": ""}, inAudit(nil, recorded), flags...)
 			maps.Copy(files, own)
 			flags = nil
 		}
-		files, output := suggest(files, inAudit(users, recorded), flags...)
+		files, output := suggest(files, inAudit(users, recorded), append(flags, platformFlags...)...)
 		after := policiesOfFiles(rt, files)
 		report := fmt.Sprintf("%v\n%s", files, output)
 
@@ -155,6 +182,10 @@ func TestPoliciesForNamespacesOpenNothingThatTheUserHasClosed(t *testing.T) {
 		if strings.Contains(output, "now leaves out") {
 			narrowed++
 		}
+		trusted += strings.Count(report, "is trusted on every port")
+		opened += strings.Count(report, "all pods may call the Service")
 	})
 	require.Positive(t, narrowed, "no later run has narrowed a selector")
+	require.Positive(t, trusted, "no policy has trusted a client")
+	require.Positive(t, opened, "no policy has opened a Service")
 }

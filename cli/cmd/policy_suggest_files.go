@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -30,7 +31,8 @@ const maxNewlyClosed = 12
 // outputDirectory is where weir policy suggest writes its files.
 type outputDirectory struct {
 	path     string
-	replaces bool // the earlier suggestions
+	replaces bool     // the earlier suggestions
+	command  []string // the words of this run
 	*amend.Folder
 }
 
@@ -57,7 +59,7 @@ func (a *app) openOutputDirectory(c *cobra.Command, q *historyQuery, asksAgents 
 	}
 
 	layout.Files = true
-	return &outputDirectory{path, !layout.Grow, folder}, nil
+	return &outputDirectory{path, !layout.Grow, repeatedWords(c, a.args), folder}, nil
 }
 
 // writeSuggestion writes the files that have changed. answer is for -o json.
@@ -100,10 +102,46 @@ func (a *app) writeSuggestion(dir *outputDirectory, p proposal.Proposal, record 
 		total := fmt.Sprintf("%s in %s; %s changed", spell.Count(len(p.Policies), "policy"), dir.path, spell.Count(len(written), "file"))
 		out := a.stdout()
 		if !out.isTerminal() {
-			return out.printTotal(lines, total, closingLines(p)...)
+			return cmp.Or(out.printTotal(lines, total, closingLines(p)...), dir.printOffer(out, p.Offer))
 		}
-		return cmp.Or(out.printTotal(lines, total, effectLines(p)...), printSuperseded(out, p))
+		return cmp.Or(out.printTotal(lines, total, effectLines(p)...), printSuperseded(out, p), dir.printOffer(out, p.Offer))
 	})
+}
+
+// printOffer gives the command of this run once more, with the offered flags.
+func (dir *outputDirectory) printOffer(out stream, offer proposal.Offer) error {
+	if len(offer) == 0 {
+		return nil
+	}
+	return out.printCommands(offer.Problem()+"; if you trust them, run:", strings.Join(slices.Concat(dir.command, offer.Flags()), " "))
+}
+
+// repeatedWords returns the command line for a shell. It hides a token, and leaves out --replace, with which a second run would
+// drop the edits that the user has made meanwhile.
+func repeatedWords(c *cobra.Command, args []string) []string {
+	words := []string{c.Root().CommandPath()}
+	for i, arg := range args {
+		flag, _, hasValue := strings.Cut(arg, "=")
+		switch {
+		case flag == "--replace":
+		case flag == "--token" && hasValue:
+			words = append(words, flag, "TOKEN")
+		case i > 0 && args[i-1] == "--token":
+			words = append(words, "TOKEN")
+		default:
+			words = append(words, shellWord(arg))
+		}
+	}
+	return words
+}
+
+var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
+
+func shellWord(word string) string {
+	if plainWord.MatchString(word) {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
 // printSuperseded gives the commands that delete former policies in a form that can be copied from a terminal.
@@ -194,11 +232,12 @@ func suggestionAsJSON(r suggest.Result) map[string]any {
 		superseded = append(superseded, old.String())
 	}
 	return map[string]any{
-		"policies":   policies,
-		"notes":      append([]string{}, r.Notes...),
-		"warnings":   append([]string{}, r.Warnings...),
-		"closes":     append([]string{}, r.Proposal.Closes...),
-		"open":       append([]string{}, r.Proposal.Open...),
-		"superseded": superseded,
+		"policies":      policies,
+		"notes":         append([]string{}, r.Notes...),
+		"warnings":      append([]string{}, r.Warnings...),
+		"closes":        append([]string{}, r.Proposal.Closes...),
+		"open":          append([]string{}, r.Proposal.Open...),
+		"superseded":    superseded,
+		"proposedFlags": append([]string{}, r.Proposal.Offer.Flags()...),
 	}
 }

@@ -64,6 +64,7 @@ func (in *Recording) judgeSettled(o suggest.Options) (await func() (suggest.Sett
 func (in Recording) Suggest(o suggest.Options) (r suggest.Result, err error) {
 	connections := in.connections(o.Namespace)
 	o.Layout.Engine = in.engine
+	o.Layout.KnowsCluster = in.Cluster != nil && len(in.Warnings) == 0
 	o.Layout.Closed = traffic.FindClosed(in.Record.Rows())
 
 	if in.Events == nil {

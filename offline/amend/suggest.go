@@ -20,7 +20,7 @@ import (
 // lastFilePrefix makes a file the last of its directory.
 const lastFilePrefix = "zz-"
 
-// Suggest enters the policies of a suggestion. One that is kept only gets its new rules. Any other replaces its
+// Suggest enters the policies of a suggestion. One that is kept gets only its changes. Any other replaces its
 // namesake where that stands, so that the difference shows only what has changed.
 func (f *Folder) Suggest(p proposal.Proposal) error {
 	places := map[string]*place{}
@@ -53,7 +53,7 @@ func (f *Folder) Suggest(p proposal.Proposal) error {
 		refused = cmp.Or(refused, err)
 	}
 
-	for _, retired := range p.Retired {
+	for _, retired := range slices.Concat(p.Retired, p.Ended) {
 		if at := places[retired.ID()]; at != nil {
 			f.deletePolicy(at)
 		}
@@ -74,8 +74,13 @@ func replacedKind(policy proposal.Policy, p proposal.Proposal) types.Resource {
 
 // extendSuggestion takes nil for a policy that has no place.
 func (f *Folder) extendSuggestion(at *place, deployed k8s.Object, policy proposal.Policy) error {
-	if err := f.narrow(at, deployed, policy.Narrowing); err != nil {
+	if err := f.revise(at, deployed, policy); err != nil {
 		return err
+	}
+	if !policy.TakesBack { // otherwise the whole selector is new
+		if err := f.narrow(at, deployed, policy.Narrowing); err != nil {
+			return err
+		}
 	}
 
 	rules, err := policy.AddedRules()

@@ -73,6 +73,10 @@ func (a Addition) BelongsIn(policy *types.Policy) bool {
 		return policy.Resource.ID() == a.holder.Resource.ID()
 	}
 
+	if pernamespace.OpenedService(policy.Resource) != "" { // the rule would end with the opening
+		return false
+	}
+
 	namesWorkload := slices.ContainsFunc(policy.Subject.Requirements(), func(r labels.Requirement) bool {
 		value, has := a.selector.MatchLabels[r.Key]
 		return has && r.Operator == labels.In && slices.Equal(r.Values, []string{value})

@@ -24,7 +24,7 @@ type Call struct {
 	Place   string           // where it is written
 	IsWeak  bool             // it is in a ConfigMap that several workloads share, or leads to the client itself
 
-	// Controller is the recorded end of the Client of a route.
+	// Controller is the recorded end of the Client of a route, or of a scrape by annotations.
 	Controller *history.End
 
 	client  Member

@@ -25,6 +25,21 @@ func (s Selector) String() string {
 	return strings.TrimPrefix(strings.Join(parts, ","), ",")
 }
 
+// ParseSelector undoes String.
+func ParseSelector(text string) (s Selector) {
+	s.Labels = map[string]string{}
+	for _, part := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' }) {
+		if key, value, hasValue := strings.Cut(part, "="); hasValue {
+			s.Labels[key] = value
+		} else if key, isNegated := strings.CutPrefix(part, "!"); isNegated {
+			s.Without = append(s.Without, key)
+		} else {
+			s.With = append(s.With, part)
+		}
+	}
+	return s
+}
+
 // Matches reports whether the selector selects a pod with the labels.
 func (s Selector) Matches(labels map[string]string) bool {
 	has := func(key string) bool {

@@ -8,9 +8,9 @@ import (
 	"github.com/weirnet/weir/pkg/history"
 )
 
-// ExpectedCalls returns those of all configurations, routes and monitors. The record shows who serves the routes.
+// ExpectedCalls returns those of all configurations, routes, monitors and annotations. The record shows who serves the routes, and who scrapes.
 func (inv *Inventory) ExpectedCalls(recorded []*traffic.Connection) []Call {
-	return slices.Concat(inv.ConfiguredCalls(), inv.RouteCalls(recorded), inv.MonitorCalls())
+	return slices.Concat(inv.ConfiguredCalls(), inv.RouteCalls(recorded), inv.MonitorCalls(), inv.AnnotatedScrapes(recorded))
 }
 
 // CallsOf returns the expected calls of a workload. It also makes those of unknown controllers and scrapers

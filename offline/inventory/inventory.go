@@ -58,11 +58,12 @@ func (n name) String() string      { return n.namespace + "/" + path.Base(n.work
 func (n name) is(kind string) bool { return path.Dir(n.workload) == kind }
 
 type owner struct {
-	selector map[string]string
-	labels   map[string]string // of its template
-	pod      corev1.PodSpec
-	schedule string // of a CronJob
-	isSingle bool   // it has one replica
+	selector    map[string]string
+	labels      map[string]string // of its template
+	annotations map[string]string // likewise, but not of a CronJob
+	pod         corev1.PodSpec
+	schedule    string // of a CronJob
+	isSingle    bool   // it has one replica
 }
 
 func newInventory() *Inventory {
@@ -123,10 +124,11 @@ func (inv *Inventory) add(o object) (err error) {
 		err = json.Unmarshal(o.Spec, &spec)
 		if spec.Selector != nil {
 			inv.owners[at] = owner{
-				selector: spec.Selector.MatchLabels,
-				labels:   spec.Template.Labels,
-				pod:      spec.Template.Spec,
-				isSingle: spec.Replicas == nil || *spec.Replicas == 1,
+				selector:    spec.Selector.MatchLabels,
+				labels:      spec.Template.Labels,
+				annotations: spec.Template.Annotations,
+				pod:         spec.Template.Spec,
+				isSingle:    spec.Replicas == nil || *spec.Replicas == 1,
 			}
 		}
 	case "CronJob":

@@ -27,6 +27,10 @@ const Prefix = pernamespace.Prefix
 // "dag_id,task_id". It holds only for the policy's namespace, so no team widens the selectors of another.
 const IgnoredLabels = "weir.dev/ignored-labels"
 
+// Trusted is the annotation in which the policy of a namespace lists the trusted clients that it was given, each with its
+// selector, as in "monitoring/prometheus app=prometheus; vpn".
+const Trusted = "weir.dev/trusted"
+
 // Layout says how rules are divided into policies.
 type Layout struct {
 	// Files names new policies after their workloads, and makes all of them CiliumNetworkPolicies,
@@ -40,6 +44,12 @@ type Layout struct {
 	DefaultDeny bool
 	// Groups are namespaces that share their policies. Those of earlier suggestions need not be listed.
 	Groups []pernamespace.Group
+	// Trust has further clients that may call every port of the coarse namespaces, as NAMESPACE or NAMESPACE/WORKLOAD.
+	Trust []string
+	// OpenToAll has further Services that all pods may call, as NAMESPACE/SERVICE.
+	OpenToAll []string
+	// Revoke has the names that an earlier run got as Trust or OpenToAll, and that lose their rules.
+	Revoke []string
 	// Existing are the policies of a directory. They count like those of the cluster: suggested ones keep their names and kinds.
 	Existing []k8s.Object
 
@@ -49,6 +59,8 @@ type Layout struct {
 	Closed traffic.Closed
 	// Engine is the cluster's second one.
 	Engine otherengine.Engine
+	// KnowsCluster says that the inventory has all policies of the cluster.
+	KnowsCluster bool
 }
 
 // Proposal is the suggested policies with what a reviewer must know.
@@ -60,8 +72,10 @@ type Proposal struct {
 	Standing   []string         // those of Closes and Open that a later run need not repeat
 	Superseded []types.Resource // earlier suggestions whose pods have another policy now
 	Retired    []types.Resource // earlier suggestions for one namespace, which its group has replaced
+	Ended      []types.Resource // those of Superseded that have opened a Service, and whose documents are deleted
 	HasGrown   bool             // Layout.Grow has found earlier suggestions
 	Warnings   warnings.List
+	Offer      Offer
 
 	Coarse        []string             // the namespaces whose workloads get no policies of their own
 	NewlyClosed   []string             // those of Coarse that get their first policy
@@ -78,6 +92,12 @@ type Policy struct {
 	Added  [2]int // by types.Direction, how many of the last rules a kept policy has got
 	// Narrowing has the expressions that the selector of a kept policy has got.
 	Narrowing []metav1.LabelSelectorRequirement
+	// TakesBack says that the selector of a kept policy has lost expressions.
+	TakesBack bool
+	// Removed has the positions of the ingress rules that a kept policy has lost, each after the removals before it.
+	Removed []int
+	// HasNewTrust says that the annotation Trusted of a kept policy has changed.
+	HasNewTrust bool
 	// ComesLast says that it gives up rules which the other policies of its namespace take over, so it must be applied after them.
 	ComesLast bool
 }

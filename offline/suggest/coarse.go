@@ -44,6 +44,10 @@ func (m *maker) coarsePolicies(namespace string) error {
 		return nil
 	}
 
+	if err := m.openServices(namespace); err != nil {
+		return err
+	}
+
 	all := wholeNamespace(namespace, pernamespace.Name)
 	all.ingress = m.callsFromOtherNamespaces(policy)
 	if policy.kept != nil {
@@ -54,6 +58,11 @@ func (m *maker) coarsePolicies(namespace string) error {
 	if m.nsGroups.isGroup(namespace) {
 		rules[0].comment = "all namespaces of the group"
 	}
+	trusted := m.trustedIn(policy)
+	for _, c := range trusted {
+		rules = append(rules, m.trustRule(c))
+		m.trust.isGivenAnew = true
+	}
 
 	// A new namespace must find names before anybody can see what else it lacks.
 	isLookup := func(f flow) bool { return m.opts.DNS && f.port.isDNS() && f.from.cluster == m.cluster }
@@ -61,7 +70,7 @@ func (m *maker) coarsePolicies(namespace string) error {
 		all.ingress = slices.DeleteFunc(all.ingress, isLookup)
 		rules = append(rules, rule{everyPod: true, ports: dnsPorts, comment: "DNS for all pods, recorded or not"})
 	}
-	return m.addNamespacePolicy(policy, append(rules, m.rules(all, types.Ingress)...))
+	return m.addNamespacePolicy(policy, append(rules, m.rules(all, types.Ingress)...), trusted...)
 }
 
 // coarsePolicy decides which pods the policy of a coarse namespace selects. It returns nil if there is to be none.
@@ -105,7 +114,7 @@ func (m *maker) callsFromOtherNamespaces(policy *namespacePolicy) (calls []flow)
 	})
 
 	positions := map[flowKey]int{}
-	for _, f := range m.withEphemeralRanges(flows) {
+	for _, f := range m.withEphemeralRanges(m.withoutPlatformCalls(flows, policy)) {
 		f = fromNamespace(f)
 		f.to = &end{}
 		if i, isListed := positions[f.key()]; isListed {
@@ -119,7 +128,7 @@ func (m *maker) callsFromOtherNamespaces(policy *namespacePolicy) (calls []flow)
 }
 
 func (m *maker) growNamespacePolicy(all subject, kept *keptPolicy) error {
-	earlier := m.growth.find(all.namespace, func(k *keptPolicy) bool { return pernamespace.IsPolicy(k.before) })
+	earlier := m.growth.find(all.namespace, func(k *keptPolicy) bool { return pernamespace.IsPolicy(k.before) && !k.isOpening() })
 	if err := m.dropCovered(&all, earlier); err != nil || all.isEmpty() {
 		return err
 	}

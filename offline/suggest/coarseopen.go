@@ -59,6 +59,7 @@ func (m *maker) listOpenInCoarse() (lines []string) {
 	if len(m.namespacesWithPolicy(true)) > 0 {
 		lines = append(lines, m.standing("calls within a namespace, calls from nodes, and all egress; to tighten one namespace, suggest with -n NAMESPACE --replace"))
 	}
+	lines = slices.Concat(lines, m.listTrusted(), m.listOpenings())
 	if m.coarse.public != nil {
 		lines = append(lines, "to outside clients: "+fewOf(m.coarse.public))
 	}

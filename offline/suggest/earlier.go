@@ -116,9 +116,7 @@ func (m *maker) keepEarlier(sightings []sighting) error {
 
 // keep takes an invalid policy for one without rules, and leaves it as it is.
 func (m *maker) keep(o k8s.Object) *keptPolicy {
-	k := &keptPolicy{Policy: proposal.Policy{Object: o, IsKept: true}}
-	written := m.asWritten(o).Resource
-	k.isInDirectory = slices.ContainsFunc(m.opts.Layout.Existing, func(own k8s.Object) bool { return own.Resource == written })
+	k := &keptPolicy{Policy: proposal.Policy{Object: o, IsKept: true}, isInDirectory: m.isInDirectory(o)}
 
 	translated, err := k8s.Translate(o, k8s.Options{ClusterName: m.clusterName()})
 	if err == nil {
@@ -147,6 +145,12 @@ func (m *maker) keep(o k8s.Object) *keptPolicy {
 		k.Comments[dir] = slices.Repeat([]string{"kept from an earlier suggestion"}, count)
 	}
 	return k
+}
+
+// isInDirectory takes an earlier suggestion.
+func (m *maker) isInDirectory(o k8s.Object) bool {
+	written := m.asWritten(o).Resource
+	return slices.ContainsFunc(m.opts.Layout.Existing, func(own k8s.Object) bool { return own.Resource == written })
 }
 
 // lintCommand returns the command that reads a policy of a file or of the cluster.

@@ -41,6 +41,9 @@ func (m *maker) readExisting() {
 			continue
 		}
 
+		if err != nil {
+			m.invalidIn[o.Namespace] = true
+		}
 		if err != nil && (o.Namespace == "" || m.covers(o.Namespace)) {
 			m.note("what %s allows and isolates is not known here; %s explains it", o.Resource, lintCommand(o))
 		}

@@ -325,17 +325,21 @@ func (m *maker) retireFormer(policies []*types.Policy) {
 }
 
 // proposeGroups warns of the namespaces that are alike, and in no group.
-func (m *maker) proposeGroups() {
+func (m *maker) proposeGroups() []pernamespace.GroupProposal {
 	var candidates []pernamespace.GroupCandidate
 	for namespace, workloads := range m.byNamespace {
 		n := pernamespace.GroupCandidate{Name: namespace, Labels: m.nsGroups.labels[namespace]}
 		for _, w := range workloads {
-			n.Owners = append(n.Owners, w.owners()...)
+			for _, p := range w.pods {
+				n.Add(p.Owner, w.labels)
+			}
 		}
 		candidates = append(candidates, n)
 	}
 
-	for _, text := range pernamespace.ProposeGroups(candidates) {
-		m.addWarning(warnings.Warning{Kind: warnings.LikeNamespaces, Text: text})
+	proposals := pernamespace.ProposeGroups(candidates)
+	for _, p := range proposals {
+		m.addWarning(warnings.Warning{Kind: warnings.LikeNamespaces, Text: p.Text})
 	}
+	return proposals
 }

@@ -2,7 +2,10 @@ package suggest
 
 import (
 	"maps"
+	"reflect"
 	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/weirnet/weir/offline/warnings"
 	"github.com/weirnet/weir/pkg/labels"
@@ -58,12 +61,15 @@ func (m *maker) podsIn(namespace string) (pods []labels.LabelArray) {
 	return pods
 }
 
-// continuePolicy returns the policy of a namespace that has one already, without the pods that the user has closed since.
-// If that is impossible, it stays as it is: the user's default deny may rely on its rules.
+// continuePolicy returns the policy of a namespace that has one already, without the pods that the user has closed since,
+// and with those that the user no longer closes. If the former is impossible, it stays as it is: the user's default deny may rely on its rules.
 func (m *maker) continuePolicy(namespace string) *namespacePolicy {
 	earlier := m.keep(m.suggestedBefore[namespace][m.earlierNamespacePolicy(namespace)])
+	before := earlier.before.Subject
+	removed := m.takeBack(earlier, func(metav1.LabelSelectorRequirement) bool { return true })
 	policy := m.newNamespacePolicy(namespace, pernamespace.OfPods(earlier.before.Subject))
 	m.coarse.policies[namespace] = policy
+	m.noteTakenBack(policy, earlier, before)
 
 	resource := m.asWritten(earlier.Object).Resource
 	if policy.obstacle != nil {
@@ -81,6 +87,11 @@ func (m *maker) continuePolicy(namespace string) *namespacePolicy {
 			m.growth.kept[namespace] = slices.DeleteFunc(m.growth.kept[namespace], func(other *keptPolicy) bool { return other == k })
 			continue
 		}
+
+		// The policies beside the namespace's own only allow, so any other expression may be a limit that the user has set.
+		m.takeBack(k, func(e metav1.LabelSelectorRequirement) bool {
+			return slices.ContainsFunc(removed, func(other metav1.LabelSelectorRequirement) bool { return reflect.DeepEqual(e, other) })
+		})
 		m.narrow(k)
 	}
 	return policy
@@ -91,7 +102,7 @@ func (m *maker) narrow(k *keptPolicy) {
 	before := pernamespace.OfPods(k.before.Subject)
 	after := m.newNamespacePolicy(k.Namespace, before).pods
 
-	added := slices.DeleteFunc(after.Requirements(), func(r labels.Requirement) bool { return before.With(r).Key() == before.Key() })
+	added := addedTo(before, after)
 	k.Narrowing = pernamespace.Expressions(labels.NewSelector(added...))
 
 	selector := k.Value.(*api.CiliumNetworkPolicy).Spec.EndpointSelector
@@ -104,9 +115,19 @@ func (m *maker) narrow(k *keptPolicy) {
 	}
 }
 
-func (m *maker) addNamespacePolicy(policy *namespacePolicy, rules []rule) error {
+// addedTo returns the requirements by which a selector has become narrower.
+func addedTo(before, after labels.Selector) []labels.Requirement {
+	return slices.DeleteFunc(after.Requirements(), func(r labels.Requirement) bool { return before.With(r).Key() == before.Key() })
+}
+
+// addNamespacePolicy takes the trusted clients that are among the rules.
+func (m *maker) addNamespacePolicy(policy *namespacePolicy, rules []rule, trusted ...trustedClient) error {
 	all := wholeNamespace(policy.namespace, pernamespace.Name)
-	return m.add(all, m.policyOfNamespace(all, policy.pods, rules))
+	written := m.policyOfNamespace(all, policy.pods, rules)
+	if len(trusted) > 0 {
+		annotateTrust(written, trusted)
+	}
+	return m.add(all, written)
 }
 
 // policyOfNamespace is ciliumPolicy for the ingress of those pods of a namespace that a selector matches.

@@ -48,6 +48,7 @@ func JudgeSettled(record *history.Record, connections []*traffic.Connection, clu
 
 	if len(earlier) > 0 && len(recent) > 0 {
 		o.Layout.Grow = false // the earlier suggestions may know the whole record
+		o.isTrial = true
 		suggested, err := FromHistory(earlier, cluster, o)
 		if err == nil {
 			err = t.replay(recent, suggested.Objects)

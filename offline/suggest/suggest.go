@@ -39,6 +39,8 @@ type Options struct {
 	Namespace string
 	// Layout says how rules are divided into policies.
 	Layout proposal.Layout
+
+	isTrial bool // the record is only a part, so it may lack what the Layout names
 }
 
 // Result is what From suggests.
@@ -88,6 +90,8 @@ func newMaker(o Options, cluster *inventory.Inventory) (*maker, error) {
 		ephemeral:       map[portUse][]port{},
 		routed:          map[*workload][]string{},
 		coarse:          newCoarseRun(),
+		trust:           trustChoice{inNamespace: map[string]trustedClients{}},
+		invalidIn:       map[string]bool{},
 		nsGroups: namespaceGroups{
 			byName:   map[string]pernamespace.Group{},
 			ofMember: map[string]string{},
@@ -106,8 +110,14 @@ func (m *maker) suggest(sightings []sighting) (Result, error) {
 	if err := m.findLevels(); err != nil {
 		return Result{}, err
 	}
+	if err := m.readPlatformChoices(); err != nil {
+		return Result{}, err
+	}
 	m.findWorkloads(sightings)
 	m.findBackends()
+	if err := cmp.Or(m.chooseTrusted(), m.chooseOpenings(sightings)); err != nil {
+		return Result{}, err
+	}
 	if err := m.keepEarlier(sightings); err != nil {
 		return Result{}, err
 	}
@@ -133,6 +143,7 @@ func (m *maker) suggest(sightings []sighting) (Result, error) {
 			m.byNamespace[namespace] = []*workload{}
 		}
 	}
+	m.updateKeptTrust()
 	for _, namespace := range slices.Sorted(maps.Keys(m.byNamespace)) {
 		if m.isDeleted(namespace) {
 			m.note("the record has namespaces that no longer exist, and they get no policies")
@@ -140,13 +151,16 @@ func (m *maker) suggest(sightings []sighting) (Result, error) {
 			return Result{}, err
 		}
 	}
+	if err := m.checkOpenings(); err != nil {
+		return Result{}, err
+	}
 
 	m.addKept()
 	m.warnOfUsedSelectors()
 	m.noteUnremembered()
 	m.result.Proposal.Closes = m.listClosed()
 	m.result.Proposal.Open = slices.Concat(m.listOpenInCoarse(), m.listOpen())
-	m.proposeGroups()
+	m.result.Proposal.Offer = m.offerPlatform(sightings, m.proposeGroups())
 	if err := m.finishGroups(); err != nil {
 		return Result{}, err
 	}
@@ -180,10 +194,13 @@ type maker struct {
 	scrapes     map[scrape]flow        // that the shared policies allow
 	otherDNS    []nameServer           // besides the pods kube-dns
 	coarse      *coarseRun
+	trust       trustChoice
+	openings    []*opening
 
 	// The policies that exist, by namespace.
 	suggestedBefore map[string][]k8s.Object
 	usersPolicies   map[string][]*types.Policy
+	invalidIn       map[string]bool     // one of the user's cannot be translated
 	growth          *growth             // nil unless earlier suggestions are kept, or a namespace is coarse
 	ignoredBefore   map[string][]string // label keys; see ignoredLabels
 

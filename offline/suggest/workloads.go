@@ -121,11 +121,11 @@ func (m *maker) recordedPods(all []sighting) map[string][]*pod {
 		key := [3]string{e.id, e.owner, peerOf(e)}
 		if known[key] == nil {
 			known[key] = &pod{
-				LabelledPod:       inventory.LabelledPod{Owner: e.owner, Labels: e.labels, OwnerSelector: e.ownerSelector},
-				namespace: e.namespace,
-				peer:      peerOf(e),
-				identity:  e.identity,
-				recorded:  true,
+				LabelledPod: inventory.LabelledPod{Owner: e.owner, Labels: e.labels, OwnerSelector: e.ownerSelector},
+				namespace:   e.namespace,
+				peer:        peerOf(e),
+				identity:    e.identity,
+				recorded:    true,
 			}
 		}
 
@@ -273,9 +273,9 @@ func (m *maker) withPresentPods(namespace string, pods []*pod) []*pod {
 		}
 		if alike[key] == nil {
 			p := &pod{
-				LabelledPod:       inventory.LabelledPod{Name: member.Name, Owner: member.Owner, Labels: member.Labels},
-				namespace: namespace,
-				identity:  m.identityIn(namespace, member.Labels),
+				LabelledPod: inventory.LabelledPod{Name: member.Name, Owner: member.Owner, Labels: member.Labels},
+				namespace:   namespace,
+				identity:    m.identityIn(namespace, member.Labels),
 			}
 			alike[key] = []*pod{p}
 			pods = append(pods, p)

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	kubelabels "k8s.io/apimachinery/pkg/labels"
+
 	"github.com/weirnet/weir/pkg/util/spell"
 )
 
@@ -44,25 +46,47 @@ func CommonLabels(namespace string, all map[string]string) map[string]string {
 type GroupCandidate struct {
 	Name   string
 	Labels map[string]string
-	Owners []string // of its pods
+
+	lasting, runs []string // see workloads
 }
 
-func (n GroupCandidate) stem() string { return serialNumber.ReplaceAllString(n.Name, "") }
-
-// workloads returns the sorted names by which the workloads are compared with those of other namespaces.
-// It leaves out Jobs, whose names never repeat.
-func (n GroupCandidate) workloads() (common []string) {
-	for _, owner := range n.Owners {
-		if owner != "" && !strings.HasPrefix(owner, "Job/") {
-			common = append(common, CommonOwner(n.Name, owner))
-		}
+// Add enters a pod, with its owner as Kind/name or "", and the labels that name its workload.
+func (n *GroupCandidate) Add(owner string, podLabels map[string]string) {
+	common := kubelabels.Set(CommonLabels(n.Name, podLabels)).String()
+	switch {
+	case owner != "" && !strings.HasPrefix(owner, "Job/"):
+		n.lasting = append(n.lasting, CommonOwner(n.Name, owner))
+	case common != "" || owner != "":
+		n.runs = append(n.runs, cmp.Or(common, CommonOwner(n.Name, owner)))
 	}
-	slices.Sort(common)
-	return slices.Compact(common)
 }
 
-// ProposeGroups returns a sentence for each set of namespaces that could be a group.
-func ProposeGroups(all []GroupCandidate) (sentences []string) {
+func (n *GroupCandidate) stem() string { return serialNumber.ReplaceAllString(n.Name, "") }
+
+// workloads returns the sorted names by which the workloads are compared with those of other namespaces. Jobs and single pods
+// go by their labels, because their names never repeat. They count only where nothing else runs, as in the namespace of a pipeline.
+func (n *GroupCandidate) workloads() []string {
+	names := n.lasting
+	if names == nil {
+		names = n.runs
+	}
+	return slices.Compact(slices.Sorted(slices.Values(names)))
+}
+
+// GroupProposal is a set of namespaces that could be a group.
+type GroupProposal struct {
+	Namespaces []string
+	Text       string // a sentence, with the labels that they share
+	// Series is the only label of exactly the namespaces whose names differ in a number. It is zero for any other
+	// proposal, which may be that of production and staging.
+	Series Group
+}
+
+// IsSeries reports whether the proposal has a Series.
+func (p GroupProposal) IsSeries() bool { return p.Series != Group{} }
+
+// ProposeGroups returns its proposals in the order of their texts.
+func ProposeGroups(all []GroupCandidate) (proposals []GroupProposal) {
 	all = slices.DeleteFunc(slices.Clone(all), func(n GroupCandidate) bool { return n.workloads() == nil })
 	slices.SortFunc(all, func(a, b GroupCandidate) int { return cmp.Compare(a.Name, b.Name) })
 
@@ -75,29 +99,50 @@ func ProposeGroups(all []GroupCandidate) (sentences []string) {
 		}
 	}
 
-	choices := map[string][]string{} // labels, by the finding about their namespaces
+	choices := map[string][]Group{} // by the finding about their namespaces
 	hasLabel := map[string]bool{}
 	for g, namespaces := range members {
 		// A label of one namespace among its like, such as its branch, is no proposal.
 		isFirstOfSeries := len(namespaces) == 1 && numbered.MatchString(namespaces[0].Name) && len(series[namespaces[0].stem()]) == 1
 		if isFirstOfSeries || areAlike(namespaces) {
-			choices[finding(namespaces)] = append(choices[finding(namespaces)], g.String())
+			choices[finding(namespaces)] = append(choices[finding(namespaces)], g)
 			for _, n := range namespaces {
 				hasLabel[n.Name] = true
 			}
 		}
 	}
-	for finding, labels := range choices {
+	for finding, groups := range choices {
+		var labels []string
+		for _, g := range groups {
+			labels = append(labels, g.String())
+		}
 		slices.Sort(labels)
-		sentences = append(sentences, finding+"; if all need the same rights, give --group-namespaces "+strings.Join(labels, " or "))
+
+		namespaces := members[groups[0]]
+		p := GroupProposal{Namespaces: namesOf(namespaces)}
+		p.Text = finding + "; if all need the same rights, give --group-namespaces " + strings.Join(labels, " or ")
+		if len(groups) == 1 && len(namespaces) > 1 && slices.Equal(p.Namespaces, namesOf(series[namespaces[0].stem()])) {
+			p.Series = groups[0]
+		}
+		proposals = append(proposals, p)
 	}
 
 	for _, namespaces := range series {
 		if !hasLabel[namespaces[0].Name] && areAlike(namespaces) {
-			sentences = append(sentences, finding(namespaces)+"; give them a label of their own, and name it with --group-namespaces")
+			text := finding(namespaces) + "; give them a label of their own, and name it with --group-namespaces"
+			proposals = append(proposals, GroupProposal{Namespaces: namesOf(namespaces), Text: text})
 		}
 	}
-	return sentences
+
+	slices.SortFunc(proposals, func(a, b GroupProposal) int { return cmp.Compare(a.Text, b.Text) })
+	return proposals
+}
+
+func namesOf(namespaces []GroupCandidate) (names []string) {
+	for _, n := range namespaces {
+		names = append(names, n.Name)
+	}
+	return names
 }
 
 var numbered = regexp.MustCompile(`-\d+$`)
@@ -115,11 +160,7 @@ func areAlike(namespaces []GroupCandidate) bool {
 }
 
 func finding(namespaces []GroupCandidate) string {
-	var names []string
-	for _, n := range namespaces {
-		names = append(names, n.Name)
-	}
-
+	names := namesOf(namespaces)
 	if len(names) == 1 {
 		return fmt.Sprintf("the namespace %s looks like one of a series, and the next would have no rules", names[0])
 	}

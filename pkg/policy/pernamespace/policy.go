@@ -32,7 +32,8 @@ func placeAndName(p *types.Policy) (place, name string) {
 	return p.Resource.Namespace, p.Resource.Name
 }
 
-// IsPolicy reports whether Weir has written a policy for the ingress of a whole namespace: its own, or a repair's.
+// IsPolicy reports whether Weir has written a policy for the ingress of a whole namespace: its own, a repair's, or one that
+// opens a Service to all pods. None of them may reach a pod that the user has closed.
 func IsPolicy(p *types.Policy) bool {
 	if p.Resource.Kind != api.KindNamespaced && p.Resource.Kind != api.KindClusterwide {
 		return false
@@ -40,7 +41,7 @@ func IsPolicy(p *types.Policy) bool {
 
 	_, name := placeAndName(p)
 	if name != Name {
-		return repairName.MatchString(name)
+		return repairName.MatchString(name) || OpenedService(p.Resource) != ""
 	}
 
 	// Former releases gave this name to the policy of a workload that is called "namespace".
@@ -53,9 +54,10 @@ func IsCoarse(p *types.Policy) bool {
 	return IsPolicy(p) && slices.ContainsFunc(p.Rules, func(r types.Rule) bool { return admitsOwnPods(p, r) })
 }
 
-// IsFixedRule reports whether a rule is one of the two that exist for future pods, whatever was recorded.
+// IsFixedRule reports whether a rule exists for future calls, whatever was recorded: that for the own pods, for the nodes,
+// for a trusted client, or for a Service that is open to all.
 func IsFixedRule(p *types.Policy, r types.Rule) bool {
-	return IsPolicy(p) && (admitsOwnPods(p, r) || admitsNodes(r))
+	return IsPolicy(p) && (admitsOwnPods(p, r) || admitsNodes(r) || isTrust(p, r) || OpenedService(p.Resource) != "")
 }
 
 func admitsOwnPods(p *types.Policy, r types.Rule) bool {
