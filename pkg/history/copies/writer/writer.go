@@ -141,6 +141,7 @@ func (w *Writer) writeIfDue(ctx context.Context, now time.Time, isExit bool) err
 	if isDrained && !mustWrite {
 		mustWrite = isExit || (hasChange && w.lacksRowOfWorkload())
 	}
+	mustWrite = mustWrite || (isExit && w.lacksRecentDenial(now))
 	if !mustWrite && !isChangeDue {
 		return nil
 	}
@@ -156,8 +157,13 @@ func (w *Writer) writeIfDue(ctx context.Context, now time.Time, isExit bool) err
 	return nil
 }
 
-func (w *Writer) isUncopied(r *history.Row) bool {
-	return r.Outcome != history.Denied && !w.copied[r.Hash()]
+func (w *Writer) isUncopied(r *history.Row) bool { return !w.copied[r.Hash()] }
+
+// lacksRecentDenial reports whether a denial has an attempt that the copy lacks, and that keeps it open.
+func (w *Writer) lacksRecentDenial(now time.Time) bool {
+	return slices.ContainsFunc(reduce(w.Recorder.Snapshot()).Rows(), func(r *history.Row) bool {
+		return r.Outcome == history.Denied && r.Last.After(w.written) && now.Sub(r.Last) <= history.DenialLifetime
+	})
 }
 
 // lacksRowOfWorkload notices a pod that has come and gone between two steps.

@@ -113,6 +113,37 @@ func TestARestartWritesOnlyWhatIsNew(t *testing.T) {
 	assert.False(t, r.stored.Copy.Drained)
 }
 
+func TestACopyGetsANewDenialSoonAndItsLastAttemptAtTheExit(t *testing.T) {
+	r := newRig()
+	pod := &history.End{Labels: []string{"k8s:io.kubernetes.pod.namespace=shop"}, Workload: "CronJob/report"}
+	deny := func() {
+		r.rows.Add(history.Row{
+			Key:     history.Key{From: pod, To: pod, Protocol: types.ProtoTCP, Port: 80, Outcome: history.Denied},
+			First:   r.now(),
+			Last:    r.now(),
+			Days:    1,
+			Example: history.Example{FromAddr: netip.MustParseAddr("10.0.0.1"), ToAddr: netip.MustParseAddr("10.0.0.2")},
+		})
+	}
+	r.pass(time.Hour)
+
+	deny()
+	r.pass(2 * time.Minute)
+	require.Len(t, r.copiedRecord(t).Rows(), 1, "the node may die without a last write")
+	writes := len(r.writes)
+
+	r.pass(3 * time.Hour)
+	deny()
+	attempt := r.now()
+	r.pass(time.Minute)
+	require.Len(t, r.writes, writes, "a repeated denial causes no write while the agent runs")
+
+	r.exit(t)
+	assert.WithinDuration(t, attempt, r.copiedRecord(t).Rows()[0].Last, time.Millisecond)
+	r.exit(t)
+	assert.Len(t, r.writes, writes+1)
+}
+
 func TestACopyIsCompleteOnlyWhileItsNodeIsDrained(t *testing.T) {
 	r := newRig()
 	r.drained = true
