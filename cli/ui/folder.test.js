@@ -182,6 +182,12 @@ const steps = {
     await look("group");
   },
 
+  async "a long name of a client leaves its server in the list"() {
+    await open("view=map&namespace=t", db, openToIPv4, deployment("long-".repeat(12) + "job", "app: job"));
+    const widths = await find(".connections .pair", /t\/long.* → t\/db/).evaluate((pair) => [...pair.children].map((name) => name.scrollWidth - name.clientWidth));
+    assert.deepEqual(widths.map((hidden) => hidden > 0), [true, false]);
+  },
+
   async "the address restores the page of a large table, and its selection is in view"() {
     const names = Array.from({ length: 45 }, (_, i) => `app${i}`);
     const own = (app) => policy(app, [`podSelector: {matchLabels: {app: ${app}}}`]);

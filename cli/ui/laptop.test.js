@@ -16,8 +16,8 @@ const find = (selector, hasText) => page.locator(selector, { hasText }).first();
 const see = (selector, text) => find(selector, text).waitFor();
 const look = (name) => page.screenshot({ path: `${process.env.SCREENSHOTS}/laptop-${name}.png` });
 
-/** Returns the row of the list that has a pair and an outcome. */
-const row = (client, server, outcome) => find(`.connections a:has(> .${outcome})`, `default/${client} → default/${server}`);
+/** Returns the row of the list that has a pair and an outcome. It skips a denial that only the newest flows have yet. */
+const row = (client, server, outcome) => find(`.connections a:is([href*="flow=history"], [href*="flow=unapplied"]):has(> .${outcome})`, `default/${client} → default/${server}`);
 
 const kubectl = (args, input) => execFileSync("kubectl", args, { input, encoding: "utf8", timeout: patience });
 const apply = (yaml) => kubectl(["apply", "-f", "-"], yaml);
@@ -57,8 +57,8 @@ const parts = {
   // The denial stays until both ends allow the call.
   async ends() {
     assert.ok(!passes("stranger", "web"));
-    await find('.denials a[href*="flow=history"]', "default/stranger → default/web").click();
-    await see(".remedy h3", "Both ends deny it");
+    await row("stranger", "web", "denied").click();
+    await see(".remedy h3", "These policies would allow it");
     const [egress, ingress] = (await find(".remedy pre").textContent()).split("\n---\n");
 
     apply(egress);

@@ -143,7 +143,7 @@ const steps = {
       await click(".denials a", name);
       assert.match(page.url(), /flow=history/);
     });
-    await see(".remedy h3", "Both ends deny it");
+    await see(".remedy h3", "These policies would allow it");
     const [egress, ingress] = (await find(".remedy pre").textContent()).split("\n---\n");
 
     await must(weir(socketOf("n2"), "endpoint", "audit", "pod-name:shop/api", "on"));

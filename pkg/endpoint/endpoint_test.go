@@ -542,6 +542,34 @@ func TestTimelineIsInTheOrderOfTheStations(t *testing.T) {
 	require.Equal(t, regeneration.StationLoad, waiting)
 }
 
+func TestTheTimelineOfTheStartHasNoLaterBuild(t *testing.T) {
+	s := newScene(t, nil)
+	defer s.stop()
+	e := s.endpoint(1)
+	defer e.Close()
+	pass := func(reason string, stations ...regeneration.Station) {
+		for _, station := range stations {
+			e.Enter(station, reason)(nil)
+		}
+	}
+
+	reply := e.Enter(regeneration.StationAPIAccept, "start")
+	pass("start", regeneration.StationPlan, regeneration.StationPolicySwap, regeneration.StationReady)
+	reply(nil)
+	pass("new policy", regeneration.StationPlan, regeneration.StationRedirect, regeneration.StationPolicySwap, regeneration.StationReady)
+	pass("start", regeneration.StationPacket)
+
+	var stations []regeneration.Station
+	for _, p := range e.StartTimeline() {
+		require.Equal(t, "start", p.Reason, p.Station)
+		require.True(t, p.Done, p.Station)
+		stations = append(stations, p.Station)
+	}
+	require.Equal(t, []regeneration.Station{
+		regeneration.StationAPIAccept, regeneration.StationPlan, regeneration.StationPolicySwap, regeneration.StationReady, regeneration.StationPacket,
+	}, stations)
+}
+
 func TestAnEndpointThatIsNotReadyNamesWhatItWaitsFor(t *testing.T) {
 	s := newScene(t, nil)
 	defer s.stop()

@@ -123,9 +123,9 @@ func (s *enforced) denialsClose(t *testing.T) {
   spec: {endpointSelector: {matchLabels: {app: db}}, ingressDeny: [{fromEndpoints: [{matchLabels: {app: unwanted}}]}]}}`)
 	s.run(t, 0, "kubectl -n vault label --overwrite pod mislabelled app=backup; kubectl -n vault delete --force pod deleted")
 	s.await(t, "weir why --socket "+s.Boxes[1].Socket()+" vault/deleted vault/db:80", "^weir: ")
-	s.await(t, listDenials, "^vault/deleted -> .*\n.*\n1 open denial\nnot listed: 1 connection that a deny rule stops")
+	list := s.await(t, listDenials, "^vault/deleted -> .*\n.*\n1 open denial\nnot listed: 1 connection that a deny rule stops")
 
-	s.dismiss(t, "vault", "app: deleted")
+	s.run(t, 0, allowCommand.FindString(list)+" --dismiss | kubectl apply -f -")
 	s.await(t, listDenials, "^0 open denials")
 	s.run(t, 2, "weir policy suggest --live --denied --for no/such", "weir flows history lists those that it has")
 	s.run(t, 0, "weir flows history", `vault/unwanted +vault/db .* denied`, `vault/deleted +vault/db .* denied`)

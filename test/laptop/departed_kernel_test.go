@@ -92,6 +92,8 @@ func (f *keptFleet) agentsAreKeptApart(t *testing.T) {
 	require.NoError(t, err)
 	_, err = own.Patch(t.Context(), stored, "spec", copies.Spec{MaxBytes: 1 << 20})
 	assert.ErrorContains(t, err, "only the operator")
+	_, err = own.Patch(t.Context(), stored, "spec", map[string]string{"inherited": stored.Copy.Record})
+	assert.ErrorContains(t, err, "only the operator")
 	_, err = own.Patch(t.Context(), stored, "copy", copies.Copy{Record: strings.Repeat("a", 256<<10+1)})
 	assert.ErrorContains(t, err, "larger than spec.maxBytes")
 	_, err = own.List(t.Context())

@@ -89,7 +89,7 @@ export function Verdict({ uuid, title, children }) {
     ${data.advice && !data.remedy.obstacles && html`<h3>Dropped: ${e.reason}</h3><p>${data.advice}</p>`}
     ${data.rules.map((rule) => html`<${Rule} rule=${rule} event=${e} isPast=${data.verdictNow == "allow"} />`)}
     ${data.seen && data.rules.length == 0 && e.rule?.text && html`<h3>Decided at that time by</h3><p>${e.rule.text}</p>`}
-    <${Remedy} ...${data.remedy} />
+    <${Remedy} key=${data.remedy.yaml} ...${data.remedy} />
     ${data.changes.length > 0 && html`<h3>It would ${data.remedy.yaml ? "also " : ""}be ${denies ? "allowed" : "denied"} at ${e.direction}</h3><ul>${data.changes.map((c) => html`<li>${c}</li>`)}</ul>`}
     ${data.now && html`<details><summary>All matching rules, with the present policies</summary><pre>${data.now}</pre></details>`}
     <${End} title="Source" end=${e.source} /><${End} title="Destination" end=${e.destination} />
