@@ -12,7 +12,8 @@ import (
 )
 
 // explain answers with the explanation of a flow, a row of the history or a cell, and adds the fields "remedy", "seen",
-// "unapplied" and "hostNetwork". For a row it explains the state of its connection, and adds "state", "note", "others" and "moreOthers".
+// "unapplied" and "hostNetwork". For a row it explains the state of its connection, and adds "state", "note", "mended",
+// "others" and "moreOthers".
 func (p *Page) explain(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
 	defer cancel()
@@ -78,6 +79,7 @@ func (p *Page) requestFor(ctx context.Context, name string) (*flowv1.ExplainRequ
 		if c := s.byRow[name]; c != nil {
 			row = c.shown
 			fields["state"], fields["note"] = c.state, c.note
+			fields["mended"] = c.state == stateAllowed && s.rows[c.name].Outcome != history.Allowed
 			fields["others"], fields["moreOthers"] = s.beside(c)
 		}
 		fields["seen"] = s.sightings(row)

@@ -111,6 +111,7 @@ const steps = {
     for (const name of mixed) await seeOutcomes(name, "allowed");
     await click(".connections a", "world → shop/frontend");
     await see("aside h2", "203.0.113.10 →");
+    assert.doesNotMatch(await find("aside").innerText(), /would pass now/);
   },
 
   async "an open panel follows its policy, and leads to the denials that remain"() {
@@ -122,6 +123,7 @@ const steps = {
       await look("requests");
       apply(`request-${remaining}`, await find(".remedy pre").textContent());
       await see("aside > p .badge.allowed");
+      await see("aside > p", "denied it at that time, but it would pass now");
       assert.doesNotMatch(await find("aside").innerText(), /Denied/);
       if (remaining > 0) await click(".others li:has(.denied) a");
       if (remaining > 0) await see("aside > p .badge.denied");

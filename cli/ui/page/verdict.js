@@ -73,6 +73,7 @@ export function Verdict({ uuid, title, children }) {
     ${error && html`<p class="notice">Out of date: ${error}</p>`}
     <p>${data.state == "unknown" ? html`<span class="badge unknown">unknown</span>` : html`<${Outcome} event=${e} />`} <b>${port(e)}</b>${!e.closed && ` at ${e.direction}`} <span class="muted">· ${origin}</span></p>
     ${data.seen && html`<p>${data.seen}</p>`}
+    ${data.mended && html`<p>The policies denied it at that time, but it would pass now.</p>`}
     ${data.state == "unknown" && html`<p class="notice">This end lets it pass, but ${data.note}, so the connection may fail.</p>`}
     ${otherEnd && !denies && html`<p class="notice">The present policies deny this connection at ${otherEnd.direction}.</p>`}
     ${data.unapplied && html`<h3>With the unapplied files</h3><ul class="effects">${data.unapplied.map((text) => html`<li>${text}</li>`)}</ul>`}
