@@ -64,7 +64,7 @@ WITHOUT_KUBE := box cases compat conntrack dataplane differential docs drift hub
 # The packages whose tests compile on macOS too.
 PORTABLE := ./offline/... ./cli/{checks,kubeclient,sysdump,ui} ./test/arch
 PORTABLE += ./pkg/{labels,identity,types,flow,history,proxy/fqdn,service/loadbalancer,util/atomicfile}
-PORTABLE += ./pkg/policy/{.,api,explain,k8s,l7,oracle,repository,types,whytext} ./pkg/source/{filesource,ingest,lastgood,objects}
+PORTABLE += ./pkg/policy/{.,api,explain,k8s,l7,oracle,repository,types,whytext} ./pkg/source/{filesource,ingest,lastgood,manifest,objects}
 UNIT_PACKAGES = $(if $(filter linux,$(shell $(GO) env GOOS)),$$($(GO) list ./... | grep -v /weir/test/) ./test/arch ./test/box ./test/cases ./test/projects ./test/run,$(PORTABLE))
 
 .PHONY: help deps debs build cross demo lab test soak bench image kube test-kube test-chained test-encryption conformance conformance-mcs day lint generate

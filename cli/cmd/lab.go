@@ -24,7 +24,6 @@ import (
 	"github.com/weirnet/weir/pkg/api/client"
 	"github.com/weirnet/weir/pkg/encryption"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/source/filesource"
 	"github.com/weirnet/weir/pkg/version"
 )
 
@@ -257,13 +256,13 @@ func labBinaries(cfg *lab.Config, dir string) error {
 
 // labPods lists the folder's pods that have a network of their own and those in the
 // node's network. For each other pod, skipped says why it is not in the lab.
-func labPods(folder string, nodes ...lab.NodeSpec) (pods, hostPods []lab.Pod, skipped []string, err error) {
-	snap, problems, err := filesource.Load([]string{folder}, filesource.Options{ClusterName: clusterName, NodeName: labNode})
+func labPods(dir string, nodes ...lab.NodeSpec) (pods, hostPods []lab.Pod, skipped []string, err error) {
+	snap, problems, err := folder.Load([]string{dir}, folder.Options{ClusterName: clusterName, NodeName: labNode})
 	if err != nil {
 		return nil, nil, nil, err
 	}
 	if problems = source.Errors(problems); len(problems) > 0 {
-		return nil, nil, nil, fmt.Errorf("%s (and %d more); see: weir policy validate %s", problems[0], len(problems)-1, folder)
+		return nil, nil, nil, fmt.Errorf("%s (and %d more); see: weir policy validate %s", problems[0], len(problems)-1, dir)
 	}
 	here := fmt.Sprintf("the only node here is %q", labNode)
 	if len(nodes) > 0 {
@@ -301,7 +300,7 @@ func labPods(folder string, nodes ...lab.NodeSpec) (pods, hostPods []lab.Pod, sk
 		for _, line := range skipped {
 			why += "\n" + line
 		}
-		return nil, nil, nil, fmt.Errorf("%s holds no pod to attach; add Pod objects with a network of their own, without nodeName or with nodeName %s%s", folder, labNode, why)
+		return nil, nil, nil, fmt.Errorf("%s holds no pod to attach; add Pod objects with a network of their own, without nodeName or with nodeName %s%s", dir, labNode, why)
 	}
 	return pods, hostPods, skipped, nil
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/weirnet/weir/offline/folder"
 	"github.com/weirnet/weir/offline/workspace"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/source/filesource"
 	"github.com/weirnet/weir/pkg/util/spell"
 )
 
@@ -214,7 +213,7 @@ func readInput(path string) (text []byte, name string, err error) {
 }
 
 // notSelected says how many of the counted pods no policy can select, and why.
-func notSelected(snap *filesource.Snapshot) string {
+func notSelected(snap *folder.Snapshot) string {
 	host, ended := 0, 0
 	for _, p := range snap.Pods {
 		switch {

@@ -3,15 +3,15 @@ package cmd
 import (
 	"slices"
 
+	"github.com/weirnet/weir/offline/folder"
 	"github.com/weirnet/weir/pkg/policy/calico"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 // calicoWarning says that no agent takes the objects of Calico in a snapshot, if there are any. It names the first
 // policy, or else the path.
-func calicoWarning(snap *filesource.Snapshot, path string) []source.Problem {
-	isSetting := func(l filesource.LeftOut) bool { return l.Harmless && l.Document.IsCalico() }
+func calicoWarning(snap *folder.Snapshot, path string) []source.Problem {
+	isSetting := func(l folder.LeftOut) bool { return l.Harmless && l.Document.IsCalico() }
 	if (snap.References == nil || snap.References.Calico == nil) && !slices.ContainsFunc(snap.LeftOut, isSetting) {
 		return nil
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/offline/folder"
 )
 
 // contexts is the value of --context: clusters in which the same policies are judged.
@@ -49,7 +49,7 @@ func (a *app) withContexts(parent *cobra.Command) *cobra.Command {
 		}
 		c.Args = func(_ *cobra.Command, args []string) error {
 			all := slices.Concat(args, x.paths)
-			if i := slices.Index(all, filesource.Stdin); i >= 0 && slices.Contains(all[i+1:], filesource.Stdin) {
+			if i := slices.Index(all, folder.Stdin); i >= 0 && slices.Contains(all[i+1:], folder.Stdin) {
 				return usageError{"- is given twice, but there is only one standard input; write one of the inputs to a file"}
 			}
 			if alone(args) {

@@ -17,7 +17,6 @@ import (
 	"github.com/weirnet/weir/offline/simulate"
 	"github.com/weirnet/weir/offline/workspace"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/source/filesource"
 	"github.com/weirnet/weir/pkg/util/spell"
 )
 
@@ -233,7 +232,7 @@ func (o *offline) checkComparable(sides *workspace.Pair, old, now *folder.Folder
 	}
 
 	// An empty folder asks what the policies do at all.
-	_, noFiles := filesource.Files(sides.Head.Path())
+	_, noFiles := folder.Files(sides.Head.Path())
 	if unseen != nil || noFiles != nil {
 		return rest, unseen
 	}

@@ -1,8 +1,8 @@
 package cmd
 
 import (
+	"github.com/weirnet/weir/offline/folder"
 	"github.com/weirnet/weir/offline/workspace"
-	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 // policyPathHelp says how fmt reads a PATH.
@@ -17,7 +17,7 @@ const clusterName = workspace.DefaultClusterName
 func fileSets(paths []string) (out [][]string, err error) {
 	var files []string
 	for _, p := range paths {
-		if _, err := filesource.Stat(p); err != nil && p != filesource.Stdin {
+		if _, err := folder.Stat(p); err != nil && p != folder.Stdin {
 			return nil, err
 		}
 		if workspace.IsFolder(p) {

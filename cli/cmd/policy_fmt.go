@@ -11,9 +11,11 @@ import (
 
 	"github.com/weirnet/weir/cli/layout"
 	"github.com/weirnet/weir/offline/amend"
+	"github.com/weirnet/weir/offline/folder"
 	"github.com/weirnet/weir/offline/workspace"
 	"github.com/weirnet/weir/offline/yamltext"
-	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/source/manifest"
+	"github.com/weirnet/weir/pkg/source/objects"
 	"github.com/weirnet/weir/pkg/util/spell"
 )
 
@@ -49,14 +51,14 @@ func (a *app) runFmt(in io.Reader, paths []string, write, check bool) error {
 		if name == "-" {
 			text, err = io.ReadAll(in)
 		} else {
-			text, err = filesource.ReadFile(name)
+			text, err = manifest.ReadFile(name)
 		}
 		if err != nil {
 			return err
 		}
 		out, err := yamltext.Format(text)
 		if err != nil {
-			fmt.Fprintln(a.errOut, filesource.ProblemsOf(err, workspace.PrintableName(name))[0])
+			fmt.Fprintln(a.errOut, objects.ProblemsOf(err, workspace.PrintableName(name))[0])
 			no = true
 			continue
 		}
@@ -123,7 +125,7 @@ func fmtFiles(paths []string) ([]string, error) {
 	for _, s := range sets {
 		names := s
 		if workspace.IsFolder(s[0]) {
-			if names, err = filesource.Files(s[0]); err != nil {
+			if names, err = folder.Files(s[0]); err != nil {
 				return nil, err
 			}
 		}

@@ -11,11 +11,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weirnet/weir/offline/folder"
 	"github.com/weirnet/weir/offline/workspace"
 	"github.com/weirnet/weir/offline/yamltext"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/source/filesource"
 	"github.com/weirnet/weir/pkg/util/spell"
 )
 
@@ -68,7 +68,7 @@ func (in *input) flags(c *cobra.Command) *cobra.Command {
 	o.Namespace.Value = "default"
 	o.Vars = map[string]string{}
 	o.ClusterLabels = map[string]string{}
-	o.Parsed = &filesource.Cache{}
+	o.Parsed = &folder.Cache{}
 	o.ListAllGaps = c.Name() == "validate"
 
 	f := c.Flags()
@@ -132,7 +132,7 @@ func (in *input) options() workspace.Options {
 }
 
 // load reads folders, files and "-" together.
-func (in *input) load(paths []string) (*filesource.Snapshot, []source.Problem, error) {
+func (in *input) load(paths []string) (*folder.Snapshot, []source.Problem, error) {
 	side, err := workspace.Open(in.options(), paths...)
 	if err != nil {
 		return nil, nil, err
@@ -215,7 +215,7 @@ func (v variables) Set(text string) error {
 }
 
 // readSummary returns lines that count the derived pods and the skipped objects.
-func readSummary(snap *filesource.Snapshot) (text string) {
+func readSummary(snap *folder.Snapshot) (text string) {
 	derived, skipped := 0, 0
 	for _, o := range snap.Owners {
 		if o.Derived {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weirnet/weir/offline/folder"
 	"github.com/weirnet/weir/offline/gate"
-	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 // peerFlags lets a command that has the flags of input read the other clusters of a mesh.
@@ -35,7 +35,7 @@ func (p peerPaths) Set(text string) error {
 		return errors.New("give NAME=PATH, such as west=clusters/west")
 	case p[name] != "":
 		return errors.New("another peer has this name, so choose a different one")
-	case filesource.IsStream(path):
+	case folder.IsStream(path):
 		return errors.New("a peer cannot be read from a pipe; write its objects to a file")
 	}
 	p[name] = path

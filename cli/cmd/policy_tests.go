@@ -21,7 +21,7 @@ import (
 	"github.com/weirnet/weir/offline/testfile"
 	"github.com/weirnet/weir/offline/workspace"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/source/manifest"
 	"github.com/weirnet/weir/pkg/util/spell"
 )
 
@@ -167,7 +167,7 @@ func (r *testRun) readTests(path string) (*folder.Folder, error) {
 	}
 
 	dir := path
-	if !workspace.IsFolder(path) && !filesource.IsStream(path) {
+	if !workspace.IsFolder(path) && !folder.IsStream(path) {
 		dir = filepath.Dir(path)
 	}
 	side, err := workspace.Open(options, dir)
@@ -226,7 +226,7 @@ func (r *testRun) failedSuite(name, path string, err error) {
 
 // readCases reads a file of policy cases; nil for any other path.
 func readCases(path string) (*casefile.Set, error) {
-	text, err := filesource.ReadFile(path)
+	text, err := manifest.ReadFile(path)
 	if err != nil {
 		return nil, nil //nolint:nilerr // a folder or a pipe, or reported where it is read as YAML
 	}

@@ -9,12 +9,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/offline/amend"
+	"github.com/weirnet/weir/offline/folder"
 	"github.com/weirnet/weir/offline/inventory"
 	"github.com/weirnet/weir/offline/proposal"
 	"github.com/weirnet/weir/offline/replay"
 	"github.com/weirnet/weir/offline/traffic"
 	"github.com/weirnet/weir/pkg/policy/allowall"
-	"github.com/weirnet/weir/pkg/source/filesource"
 	"github.com/weirnet/weir/pkg/util/spell"
 )
 
@@ -49,7 +49,7 @@ func (a *app) runUnused(c *cobra.Command, o *offline, recorded replayFlags, remo
 	}
 	isLive := o.usesLive(len(args) == 0)
 	switch {
-	case remove && (len(args) == 0 || filesource.IsStream(args[0])):
+	case remove && (len(args) == 0 || folder.IsStream(args[0])):
 		return usageError{"--remove changes files; give their directory"}
 	case remove && !isLive:
 		return usageError{"only the cluster can tell a workload that is gone from an idle one; give --live"}

@@ -14,7 +14,7 @@ import (
 	"github.com/weirnet/weir/offline/workspace"
 	"github.com/weirnet/weir/pkg/history"
 	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/source/objects"
 	"github.com/weirnet/weir/pkg/util/spell"
 )
 
@@ -40,19 +40,19 @@ func optionsWithoutGuess(o *offline) workspace.Options {
 
 // withoutGuessed leaves out the policies of a path whose namespace was guessed, so that their workloads are not called gone.
 func withoutGuessed(o *offline, args []string, policies []*types.Policy) []*types.Policy {
-	if len(args) == 0 || filesource.IsStream(args[0]) {
+	if len(args) == 0 || folder.IsStream(args[0]) {
 		return policies
 	}
 	deployed, _ := workspace.Renderer(optionsWithoutGuess(o))(args[0]) // the path has just been read
 
-	guessed := map[filesource.Place]bool{}
+	guessed := map[objects.Place]bool{}
 	for _, p := range deployed.Policies {
 		if p.Namespace == amend.UnknownNamespace {
-			guessed[filesource.Place{File: p.File, Line: p.Line}] = true
+			guessed[objects.Place{File: p.File, Line: p.Line}] = true
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(policies), func(p *types.Policy) bool {
-		return guessed[filesource.Place{File: p.Resource.File, Line: p.Resource.Line}]
+		return guessed[objects.Place{File: p.Resource.File, Line: p.Resource.Line}]
 	})
 }
 

@@ -43,7 +43,7 @@ func (a *app) source() *cobra.Command {
 	)
 }
 
-// emptyMark is filesource.EmptyMark, for the help.
+// emptyMark is manifest.EmptyMark, for the help.
 const emptyMark = ".weir-empty"
 
 func (a *app) sourceList(c *cobra.Command, _ []string) error {

@@ -24,7 +24,6 @@ import (
 	"github.com/weirnet/weir/pkg/flow/wire"
 	"github.com/weirnet/weir/pkg/labels"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 // uiOptions are the flags of weir ui.
@@ -126,7 +125,7 @@ func (o uiOptions) diff(id string, draft []byte) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	old, err := folder.Read(paths[0], filesource.Options{ClusterName: o.cluster, IngressPods: o.ingressPods, NodeName: o.node, Labels: labels.DefaultFilter()}, mode, paths[1:]...)
+	old, err := folder.Read(paths[0], folder.Options{ClusterName: o.cluster, IngressPods: o.ingressPods, NodeName: o.node, Labels: labels.DefaultFilter()}, mode, paths[1:]...)
 	if err != nil {
 		return "", err
 	}

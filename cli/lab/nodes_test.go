@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/offline/folder"
 )
 
 func TestTheCopyOfAFolderSaysWhereEachPodRuns(t *testing.T) {
@@ -34,7 +34,7 @@ items:
 	pods, err := schedule([]Pod{{Namespace: "default", Name: "a"}, {Namespace: "default", Name: "b"}, asks}, NodeSpecs(2))
 	require.NoError(t, err)
 	require.NoError(t, copyObjects(from, to, pods, NodeSpecs(2)))
-	snap, problems, err := filesource.Load([]string{to}, filesource.Options{ClusterName: "default"})
+	snap, problems, err := folder.Load([]string{to}, folder.Options{ClusterName: "default"})
 	require.NoError(t, err)
 	require.Empty(t, problems)
 	for key, want := range map[string]string{"default/a": "n1[10.77.1.2 fd00:77:1::2]", "default/b": "n2[10.77.2.3 fd00:77:2::2]", "x/c": "n2[10.77.2.2 fd00:77:2::3]"} {

@@ -14,7 +14,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/offline/folder"
+	"github.com/weirnet/weir/pkg/source/manifest"
 )
 
 // NodesFile is the file in the nodes' folder with the Node objects that the lab has added.
@@ -40,7 +41,7 @@ func copyObjects(from, to string, pods []Pod, nodes []NodeSpec) error {
 	for _, n := range nodes {
 		todo["Node/"+n.Name] = n.object()
 	}
-	files, err := filesource.Files(from)
+	files, err := folder.Files(from)
 	if err != nil {
 		return err
 	}
@@ -89,7 +90,7 @@ func (n NodeSpec) object() fields {
 // copyFile copies a file with the patches for its objects. Without any, the file keeps its
 // line numbers. Only root may read the copy, because the original may be private.
 func (p patches) copyFile(from, to string) error {
-	text, err := filesource.ReadFile(from)
+	text, err := manifest.ReadFile(from)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirnet/weir/cli/checks"
 	"github.com/weirnet/weir/cli/kubeclient"
+	"github.com/weirnet/weir/offline/folder"
 	"github.com/weirnet/weir/offline/inventory"
 	"github.com/weirnet/weir/offline/repo"
 	"github.com/weirnet/weir/offline/workspace"
@@ -16,7 +17,6 @@ import (
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/otherengine"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/source/filesource"
 	"github.com/weirnet/weir/pkg/util/diagnosis"
 )
 
@@ -121,7 +121,7 @@ func (o Objects) AsCluster(exclude, skipKinds []string) (*workspace.Cluster, err
 		return (d.IsPolicy() || d.IsCalico()) && slices.Contains(exclude, strings.TrimPrefix(d.Namespace+"/"+d.Name, "/"))
 	})
 
-	objects := &filesource.Rendered{Live: true, Documents: documents}
+	objects := &folder.Rendered{Live: true, Documents: documents}
 	for _, u := range o.Unread {
 		gap := source.Problem{File: o.Name, Text: u.String(), Warning: !u.Policy || slices.Contains(skipKinds, u.Kind)}
 		if !gap.Warning {

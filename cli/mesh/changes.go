@@ -12,7 +12,6 @@ import (
 	"github.com/weirnet/weir/offline/workspace"
 	"github.com/weirnet/weir/pkg/policy/target"
 	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/source/filesource"
 	"github.com/weirnet/weir/pkg/util/spell"
 )
 
@@ -146,7 +145,7 @@ func (c JoinSide) read() (simulate.Sketch, error) {
 	}
 
 	side, err := workspace.Open(workspace.Options{
-		Cluster:     &workspace.Cluster{Name: "cluster " + c.Name, Objects: &filesource.Rendered{Live: true, Documents: documents}},
+		Cluster:     &workspace.Cluster{Name: "cluster " + c.Name, Objects: &folder.Rendered{Live: true, Documents: documents}},
 		ClusterName: workspace.Flag[string]{Value: c.OwnName, Given: true},
 		IngressPods: c.IngressPods,
 		PodCIDRs:    c.PodCIDRs,

@@ -13,6 +13,7 @@ import (
 	"github.com/weirnet/weir/cli/kubeclient"
 	"github.com/weirnet/weir/cli/livecluster"
 	"github.com/weirnet/weir/offline/denials"
+	"github.com/weirnet/weir/offline/folder"
 	"github.com/weirnet/weir/offline/inventory"
 	"github.com/weirnet/weir/offline/simulate"
 	"github.com/weirnet/weir/offline/workspace"
@@ -21,7 +22,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/source/manifest"
 )
 
 // PolicyFiles are judged as if they were applied.
@@ -176,7 +177,7 @@ func (a Agents) agentObjects(ctx context.Context) (*workspace.Cluster, error) {
 		return nil, err
 	}
 
-	objects := &filesource.Rendered{Live: true, Documents: append(others, policies...)}
+	objects := &folder.Rendered{Live: true, Documents: append(others, policies...)}
 	return &workspace.Cluster{Name: localAgent, Objects: objects}, nil
 }
 
@@ -196,7 +197,7 @@ func (a Agents) agentObjectsButPolicies(ctx context.Context) ([]k8s.Document, er
 		}
 
 		for _, file := range s.Files {
-			text, _ := filesource.ReadFile(file.Path) // weir source list reports the files that cannot be read
+			text, _ := manifest.ReadFile(file.Path) // weir source list reports the files that cannot be read
 			documents, _ := k8s.Split(text, file.Path)
 			all = append(all, slices.DeleteFunc(documents, k8s.Document.IsPolicy)...)
 		}

@@ -11,7 +11,6 @@ import (
 	"github.com/weirnet/weir/offline/folder"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 // open returns the view of a folder together with more YAML.
@@ -19,7 +18,7 @@ func open(t *testing.T, path, more string) *FolderView {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(dir+"/more.yaml", []byte(more), 0o600))
 	v := &FolderView{Path: dir, Read: func() (FolderInput, error) {
-		f, err := folder.Read(path, filesource.Options{ClusterName: "default", Labels: labels.DefaultFilter()}, types.ModeDefault, dir)
+		f, err := folder.Read(path, folder.Options{ClusterName: "default", Labels: labels.DefaultFilter()}, types.ModeDefault, dir)
 		require.NoError(t, err, more)
 		return FolderInput{Sketch: f.Sketch}, nil
 	}}

@@ -28,7 +28,7 @@ import (
 	"github.com/weirnet/weir/pkg/service"
 	servicecell "github.com/weirnet/weir/pkg/service/cell"
 	sourcecell "github.com/weirnet/weir/pkg/source/cell"
-	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/source/objects"
 	"github.com/weirnet/weir/pkg/util/settings"
 	"github.com/weirnet/weir/pkg/util/startup"
 )
@@ -67,8 +67,8 @@ func (c *Config) modules(root bpf.Root, boot string) []startup.Module {
 			Conflist: api.Conflist{Dir: c.CNIConfDir, Socket: c.SocketPath, RunDir: c.RunDir, Wait: c.CNIWait, Portmap: c.CNIPortmap},
 		}.Module(),
 		sourcecell.Config{
-			Options: filesource.Options{ClusterName: c.ClusterName, Labels: c.identity, NodeName: c.NodeName, NoRouting: !c.cluster.MultiNode, ExternalLast: c.cluster.Tunnel.On,
-				ForeignTunnels: c.chained.On, EgressGateway: c.egress.on, IngressPods: ingressPods, HostPolicyRefusal: c.hostPolicyRefusal()},
+			Options: objects.Options{ClusterName: c.ClusterName, Labels: c.identity, NodeName: c.NodeName, NoRouting: !c.cluster.MultiNode, ExternalLast: c.cluster.Tunnel.On,
+				Tunnels: c.chained.On, EgressGateway: c.egress.on, IngressPods: ingressPods}, HostPolicyRefusal: c.hostPolicyRefusal(),
 			Dirs: dirs, DataDir: c.DataDir, StateDir: c.StateDir, Boot: boot, Kubernetes: c.kubernetes.client, PodPrefixes: c.kubernetes.prefixes,
 			Leased: []netip.Prefix{c.pool.v4, c.pool.v6},
 			Pool:   c.kubernetes.pool(), Announce: c.kubernetes.pool() != "" || c.store.kind == "crd" || c.keysInKubernetes(), Chained: c.chained, Mode: mode,

@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/offline/denials"
+	"github.com/weirnet/weir/offline/folder"
 	"github.com/weirnet/weir/offline/replay"
 	"github.com/weirnet/weir/offline/simulate"
 	"github.com/weirnet/weir/offline/staged"
@@ -23,7 +24,6 @@ import (
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 const (
@@ -145,7 +145,7 @@ func (s *site) passes(from, to gen.EventPeer, port uint16, protocol string) bool
 
 // readPlain stands in for the renderer. The tests of the commands use the real one, with kustomizations and charts.
 func readPlain(path string) (Deployment, error) {
-	snap, problems, err := filesource.Load([]string{path}, filesource.Options{Offline: true, MayBeEmpty: true})
+	snap, problems, err := folder.Load([]string{path}, folder.Options{Offline: true, MayBeEmpty: true})
 	if err != nil {
 		return Deployment{}, err
 	}

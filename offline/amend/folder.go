@@ -15,7 +15,7 @@ import (
 	"github.com/weirnet/weir/offline/yamltext"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/source/manifest"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -274,7 +274,7 @@ func (f *Folder) checkSuggestionsReadable() error {
 		if file := f.fileAt(problem.File); file != nil {
 			found = slices.ContainsFunc(file.parts, (*part).isDamagedSuggestion)
 		} else {
-			text, _ := filesource.ReadFile(problem.File) // the problem may be about a folder
+			text, _ := manifest.ReadFile(problem.File) // the problem may be about a folder
 			found = isSuggestion(text)
 		}
 

@@ -10,11 +10,11 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/weirnet/weir/offline/folder"
 	"github.com/weirnet/weir/offline/repo"
 	"github.com/weirnet/weir/offline/yamltext"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/source/filesource"
 	"github.com/weirnet/weir/pkg/util/spell"
 )
 
@@ -23,7 +23,7 @@ type Reading struct {
 	Policies   []*types.Policy
 	Namespaces map[string]map[string]string // labels by name
 	Pods       map[string]map[string]string // labels by namespace/name
-	LeftOut    []filesource.LeftOut
+	LeftOut    []folder.LeftOut
 
 	FurtherNetworks map[string]source.Problem // by the namespace/name of the pod
 	WholeMesh       bool                      // its peers are compared too
@@ -62,14 +62,14 @@ func checkLeftOut(old, now Side, s *selection) (gaps []repo.Gap) {
 
 // unjudged is an object that was left out. Its zero value stands for one that a side lacks.
 type unjudged struct {
-	filesource.LeftOut
+	folder.LeftOut
 	text string
 }
 
 // contentHash ends the names that the generators of kustomize give.
 var contentHash = regexp.MustCompile(`-[245-9bcdfghkmt]{10}$`)
 
-func byIdentity(all []filesource.LeftOut) map[string]unjudged {
+func byIdentity(all []folder.LeftOut) map[string]unjudged {
 	out := map[string]unjudged{}
 	for _, l := range all {
 		text, _ := l.Document.Text() // it was parsed from YAML

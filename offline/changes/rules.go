@@ -12,7 +12,7 @@ import (
 	"github.com/weirnet/weir/offline/rulediff"
 	"github.com/weirnet/weir/offline/yamltext"
 	"github.com/weirnet/weir/pkg/policy/k8s"
-	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/source/manifest"
 )
 
 // WrittenRules returns the changed rules as the files have them. It renders nothing, so it works for any two folders.
@@ -107,7 +107,7 @@ func (c *comparison) shapesIn(name string) []rulediff.Change {
 // Data and deployers may hold the values of a chart.
 func hasNoRules(o *yamltext.Object) bool {
 	mayHoldValues := o.Group() == "" || o.Group() == "argoproj.io"
-	return filesource.IsHarmlessKind(o.Group(), o.Kind()) && !mayHoldValues && !holdsPolicy(o)
+	return manifest.IsHarmlessKind(o.Group(), o.Kind()) && !mayHoldValues && !holdsPolicy(o)
 }
 
 func shapesBetween(file string, old, now any) []rulediff.Change {

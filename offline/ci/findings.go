@@ -14,7 +14,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/source/manifest"
 	"github.com/weirnet/weir/pkg/util/diagnosis"
 	"github.com/weirnet/weir/pkg/util/spell"
 )
@@ -79,7 +79,7 @@ func Lint(side *workspace.Side, ignore []string) (LintResult, error) {
 
 // readerFindings turns gaps and problems into findings. Of the warnings, it takes only those
 // about ignored fields: lint finds the others itself.
-func readerFindings(snap *filesource.Snapshot, problems []source.Problem) []lint.Finding {
+func readerFindings(snap *folder.Snapshot, problems []source.Problem) []lint.Finding {
 	var found []lint.Finding
 	for _, p := range source.Errors(snap.Gaps) {
 		parts := p.Parts.Or(p.Text)
@@ -124,8 +124,8 @@ func withoutRepeats(found []lint.Finding) []lint.Finding {
 }
 
 // lintWorld turns a snapshot into the pods, namespaces and nodes that lint knows.
-func lintWorld(snap *filesource.Snapshot, sketch simulate.Sketch) lint.World {
-	announces := slices.ContainsFunc(snap.Skipped, func(k filesource.Skipped) bool { return k.Kind == "CiliumL2AnnouncementPolicy" })
+func lintWorld(snap *folder.Snapshot, sketch simulate.Sketch) lint.World {
+	announces := slices.ContainsFunc(snap.Skipped, func(k manifest.Skipped) bool { return k.Kind == "CiliumL2AnnouncementPolicy" })
 	failsOver := slices.ContainsFunc(sketch.Policies, func(p *types.Policy) bool {
 		return p.Gateway != nil && p.Gateway.Failover != egress.FailoverNone
 	})

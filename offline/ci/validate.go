@@ -13,7 +13,6 @@ import (
 	"github.com/weirnet/weir/offline/lint"
 	"github.com/weirnet/weir/offline/workspace"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/source/filesource"
 	"github.com/weirnet/weir/pkg/util/spell"
 )
 
@@ -92,7 +91,7 @@ func (r *run) validateChange() (Step, error) {
 
 // loadBase returns an empty snapshot for an empty folder. A wrong plain file would stop the
 // comparison, so if BASE has one, the run goes on with sides that are read object by object.
-func (r *run) loadBase() (*filesource.Snapshot, []source.Problem, error) {
+func (r *run) loadBase() (*folder.Snapshot, []source.Problem, error) {
 	snap, problems, err := r.sides.Base.LoadOrEmpty()
 	if err != nil {
 		return nil, nil, err
@@ -125,7 +124,7 @@ func (r *run) addedProblems(old, now []source.Problem) []source.Problem {
 }
 
 // validation returns the step for the problems of HEAD that count.
-func (r *run) validation(snap *filesource.Snapshot, problems []source.Problem) Step {
+func (r *run) validation(snap *folder.Snapshot, problems []source.Problem) Step {
 	var remarks []Remark
 	for _, p := range problems {
 		remark := Remark{

@@ -40,7 +40,7 @@ func (s *Snapshot) dropForeign(r *collector, o Options) (problems []source.Probl
 		for _, a := range n.Addresses {
 			c.nodeAt[a] = cmp.Or(c.nodeAt[a], name)
 		}
-		s.Nodes[name], more = objects.CheckNode(s.Nodes[name], objects.Place(s.nodePlaces[name]), c)
+		s.Nodes[name], more = objects.CheckNode(s.Nodes[name], s.nodePlaces[name], c)
 		problems = append(problems, more...)
 		if len(s.Nodes[name].PodCIDRs) > 0 && !o.Offline { // offline, the cluster may have a plugin that ignores the prefixes
 			c.withPrefixes = append(c.withPrefixes, name)
@@ -62,7 +62,7 @@ func (s *Snapshot) dropForeign(r *collector, o Options) (problems []source.Probl
 			if p.HostNetwork != hostNetwork {
 				continue
 			}
-			p, more = objects.CheckPod(p, objects.Place(s.Places[key]), c, o.conversion())
+			p, more = objects.CheckPod(p, s.Places[key], c, o.conversion())
 			s.Pods[key], problems = p, append(problems, more...)
 			for _, a := range p.IPs {
 				if p.OwnsAddresses() {
@@ -72,7 +72,7 @@ func (s *Snapshot) dropForeign(r *collector, o Options) (problems []source.Probl
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Nodes)) {
-		s.Nodes[name], more = objects.CheckTunnels(s.Nodes[name], objects.Place(s.nodePlaces[name]), c)
+		s.Nodes[name], more = objects.CheckTunnels(s.Nodes[name], s.nodePlaces[name], c)
 		s.Nodes[name] = objects.WithoutPodAddresses(s.Nodes[name], c)
 		problems = append(problems, more...)
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/source/filesource"
 	wtypes "github.com/weirnet/weir/pkg/types"
 )
 
@@ -32,7 +31,7 @@ func TestAPodSeesAPIServersFromItsOwnNodeWhicheverNodeIsLocal(t *testing.T) {
 		dir := t.TempDir()
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "all.yaml"), fmt.Appendf(nil, controlPlanes, entity), 0o600))
 		for _, local := range []string{"", "n1", "n2"} {
-			snap, problems, err := filesource.Load([]string{dir}, filesource.Options{Offline: true, NodeName: local})
+			snap, problems, err := Load([]string{dir}, Options{Offline: true, NodeName: local})
 			require.NoError(t, err)
 			require.Empty(t, problems)
 			c, err := (&Folder{Sketch: Sketch(snap, "")}).Cluster()
@@ -58,7 +57,7 @@ func TestTunnelAddressesCountForTheirNodesUnlessAPodHasThem(t *testing.T) {
 	for entity, want := range map[string][]byte{"kube-apiserver": {2}, "remote-node": {2, 3}, "world": {5}} {
 		dir := t.TempDir()
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "all.yaml"), fmt.Appendf(nil, strings.Replace(controlPlanes, "name: n2", annotated, 1)+worker, entity), 0o600))
-		snap, problems, err := filesource.Load([]string{dir}, filesource.Options{Offline: true})
+		snap, problems, err := Load([]string{dir}, Options{Offline: true})
 		require.NoError(t, err)
 		require.Len(t, problems, 1)
 		require.Contains(t, problems[0].Text, "10.0.9.4 is an address of Pod default/q")
@@ -71,5 +70,32 @@ func TestTunnelAddressesCountForTheirNodesUnlessAPodHasThem(t *testing.T) {
 			}
 		}
 		require.Equal(t, want, got, entity)
+	}
+}
+
+// An address is one host's: the API server takes it from another node, not from
+// this one.
+func TestHostsAreNodesAndTheAPIServer(t *testing.T) {
+	dir := write(t, map[string]string{"all.yaml": `{apiVersion: v1, kind: Node, metadata: {name: n1}, status: {addresses: [{type: InternalIP, address: 192.0.2.1}]}}
+---
+{apiVersion: v1, kind: Node, metadata: {name: n2}, status: {addresses: [{type: InternalIP, address: 192.0.2.2}, {type: InternalIP, address: 'fd00:1::2'}]}}
+---
+{apiVersion: discovery.k8s.io/v1, kind: EndpointSlice, metadata: {name: a, namespace: default, labels: {kubernetes.io/service-name: kubernetes}},
+ addressType: IPv4, ports: [{port: 443}], endpoints: [{addresses: [192.0.2.1]}, {addresses: [192.0.2.2], conditions: {ready: false}}]}`})
+	snap, problems, err := Load([]string{dir}, Options{NodeName: "n1"})
+	if err != nil || len(problems) > 0 {
+		t.Fatal(err, problems)
+	}
+	var got []string
+	for _, h := range snap.Hosts() {
+		got = append(got, fmt.Sprint(h.Name, h.Local, h.Addrs, h.Labels))
+	}
+	want := []string{
+		"n1true [192.0.2.1] reserved:host, reserved:kube-apiserver",
+		"n2false [fd00:1::2] reserved:remote-node",
+		"kube-apiserverfalse [192.0.2.2] reserved:kube-apiserver, reserved:remote-node",
+	}
+	if strings.Join(got, "\n") != strings.Join(want, "\n") {
+		t.Fatalf("hosts\n%s", strings.Join(got, "\n"))
 	}
 }

@@ -34,7 +34,7 @@ func (cache *Cache) read(text []byte, file string, o Options) (*contents, error)
 	} else {
 		err = c.read(text, file, o)
 	}
-	if err == nil && len(c.tolerated)+len(c.calico) == 0 { // these name the file
+	if err == nil && len(c.Tolerated)+len(c.calico) == 0 { // these name the file
 		cache.texts.Store(sum, c)
 	}
 	return c, err
@@ -43,7 +43,7 @@ func (cache *Cache) read(text []byte, file string, o Options) (*contents, error)
 // movedTo returns the contents as if they had been read from another file, with other options.
 func (c *contents) movedTo(file string, o Options) (*contents, error) {
 	out := *c
-	out.objects, out.tests, out.policies, out.skipped = slices.Clone(c.objects), slices.Clone(c.tests), map[string]*objects.Policy{}, nil
+	out.objects, out.tests, out.Policies, out.Skipped = slices.Clone(c.objects), slices.Clone(c.tests), map[string]*objects.Policy{}, nil
 	for i := range out.tests {
 		out.tests[i].File = file
 	}
@@ -51,15 +51,15 @@ func (c *contents) movedTo(file string, o Options) (*contents, error) {
 	for i := range out.leftOut {
 		out.leftOut[i].Document.File = file
 	}
-	out.nodes = nil
-	for _, n := range c.nodes {
+	out.Nodes = nil
+	for _, n := range c.Nodes {
 		node := *n
 		node.Local = n.Name == o.NodeName
-		out.nodes = append(out.nodes, &node)
+		out.Nodes = append(out.Nodes, &node)
 	}
-	for _, s := range c.skipped {
+	for _, s := range c.Skipped {
 		s.First.File = file
-		out.skipped.add(s)
+		out.Skipped.Add(s)
 	}
 	for i := range out.objects {
 		obj := &out.objects[i]
@@ -68,7 +68,7 @@ func (c *contents) movedTo(file string, o Options) (*contents, error) {
 		if err != nil {
 			return &out, err
 		}
-		out.policies[obj.ID()] = p
+		out.Policies[obj.ID()] = p
 	}
 	return &out, nil
 }

@@ -5,6 +5,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/source/manifest"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -93,12 +94,12 @@ func (cache *Cache) readParts(text, file string, o Options) *contents {
 func (c *contents) lastPodSource(d k8s.Document, line int) *podSource {
 	s := &podSource{offset: d.Line - line}
 	switch {
-	case isWorkload(d):
+	case manifest.IsWorkload(d):
 		s.template = c.templates[len(c.templates)-1]
 		s.ref = s.template.ref
 	case d.APIVersion == "v1" && d.Kind == "Pod":
-		s.pod = c.pods[len(c.pods)-1]
-		s.ref, s.ports = ref{d.Kind, s.pod.Namespace, s.pod.Name}, c.ports[s.pod.Key()]
+		s.pod = c.Pods[len(c.Pods)-1]
+		s.ref, s.ports = ref{d.Kind, s.pod.Namespace, s.pod.Name}, c.Ports[s.pod.Key()]
 	default:
 		return nil
 	}
@@ -110,11 +111,11 @@ func (c *contents) lastPodSource(d k8s.Document, line int) *podSource {
 func (c *contents) addKnown(s *podSource, line int) error {
 	if s.template != nil {
 		c.templates = append(c.templates, s.template)
-	} else if c.pods = append(c.pods, s.pod); s.ports != nil {
-		c.ports[s.pod.Key()] = s.ports
+	} else if c.Pods = append(c.Pods, s.pod); s.ports != nil {
+		c.Ports[s.pod.Key()] = s.ports
 	}
 	if s.parent != (ref{}) {
 		c.setParent(s.ref, s.parent)
 	}
-	return c.note(k8s.Document{Line: line + s.offset}, s.id())
+	return c.Note(k8s.Document{Line: line + s.offset}, s.id())
 }

@@ -7,15 +7,17 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"github.com/weirnet/weir/pkg/source/manifest"
 )
 
 func TestAnEditedTextSharesItsOtherPodsAndWorkloads(t *testing.T) {
-	cache, same := &Cache{}, podA+"---\n"+workloadOf(kindJob, "j", "")
+	cache, same := &Cache{}, podA+"---\n"+workloadOf(manifest.KindJob, "j", "")
 	old, err := cache.read([]byte(same), "old", Options{Offline: true})
 	require.NoError(t, err)
 	now, err := cache.read([]byte(denyAll+"---\n"+same), "new", Options{Offline: true})
 	require.NoError(t, err)
-	require.Same(t, old.pods[0], now.pods[0])
+	require.Same(t, old.Pods[0], now.Pods[0])
 	require.Same(t, old.templates[0], now.templates[0])
 }
 
@@ -23,7 +25,7 @@ func TestTheCacheNeverChangesObjectsLinesOrErrors(t *testing.T) {
 	pod := func(name, more string) string {
 		return "apiVersion: v1\nkind: Pod\nmetadata:\n  name: " + name + "\n" + more
 	}
-	pieces := []string{podA, denyAll, service, workloadOf(kindJob, "j", ""), "", "# comment\n\n" + pod("b", ""),
+	pieces := []string{podA, denyAll, service, workloadOf(manifest.KindJob, "j", ""), "", "# comment\n\n" + pod("b", ""),
 		pod("c", "  labels: &l {app: c}\n"), pod("d", "  labels: &l {app: d}\n"), pod("e", "  labels: *l\n"),
 		pod("f", "  annotations:\n    kept: |+\n      text\n\n"), pod("g", "# one\u2028# two\r# three\n"),
 		pod("h", "  ownerReferences: [{kind: Job, name: j}]\nspec: {containers: [{name: c, ports: [{containerPort: 80}]}]}\n"),

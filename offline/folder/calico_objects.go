@@ -47,8 +47,8 @@ func (c *contents) addCalico(d k8s.Document, o Options) error {
 	if slices.Contains(calicoInfrastructure, d.Kind) {
 		// These say what pods may send to their node, and whether nodes get host endpoints.
 		guardsHosts := d.Kind == "FelixConfiguration" || d.Kind == "KubeControllersConfiguration"
-		c.leaveOut(LeftOut{Document: d, Harmless: !guardsHosts}, o)
-		c.skipped.add(Skipped{Kind: d.Kind, APIVersion: d.APIVersion, Count: 1, First: Place{d.File, d.Line}})
+		c.leaveOut(LeftOut{Document: d, Harmless: !guardsHosts})
+		c.Skip(d, false)
 		return nil
 	}
 
@@ -96,7 +96,7 @@ func newCalicoObject(d k8s.Document) calicoObject {
 // isUnsupported reports whether an object is valid for Calico, and has only forms that Weir cannot judge.
 func isUnsupported(err error) bool {
 	isMistake := func(p source.Problem) bool { return p.Parts.Kind != diagnosis.Unsupported }
-	return err != nil && !slices.ContainsFunc(ProblemsOf(err, ""), isMistake)
+	return err != nil && !slices.ContainsFunc(objects.ProblemsOf(err, ""), isMistake)
 }
 
 // calicoReader adds Calico's objects to a snapshot.
@@ -208,7 +208,7 @@ func (r *calicoReader) addPolicy(object calicoObject, spec *calico.PolicySpec) {
 	}
 
 	for _, m := range p.Missing {
-		problem := ProblemsOf(m, object.File)[0]
+		problem := objects.ProblemsOf(m, object.File)[0]
 		problem.Warning = true
 		if !r.options.assumesPresent(problem) {
 			r.problems = append(r.problems, problem)
@@ -229,7 +229,7 @@ func (r *calicoReader) governsHosts(object calicoObject, spec *calico.PolicySpec
 }
 
 func (r *calicoReader) refuse(object calicoObject, err error) {
-	problems := ProblemsOf(err, object.File)
+	problems := objects.ProblemsOf(err, object.File)
 	r.problems = append(r.problems, problems...)
 	if isUnsupported(err) {
 		r.Refused = append(r.Refused, problems...)

@@ -10,18 +10,20 @@ import (
 	"github.com/weirnet/weir/pkg/policy/calico"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/source/manifest"
+	"github.com/weirnet/weir/pkg/source/objects"
 )
 
 func TestAnAgentRefusesEveryKindOfCalico(t *testing.T) {
 	for _, version := range []string{calico.APIVersion, calico.StoredAPIVersion} {
 		for _, kind := range append(calico.Kinds(), calico.KindHostEndpoint, "IPPool") {
 			text := []byte(objectOf(version, kind))
-			_, err := parse(text, "a.yaml", Options{})
+			_, err := manifest.Parse(text, "a.yaml", objects.Options{})
 			require.ErrorContains(t, err, "kind: ", kind)
 			_, err = k8s.Decode(text, "a.yaml")
 			require.Error(t, err, kind)
 
-			_, err = parse(text, "a.yaml", Options{Offline: true})
+			err = newContents().read(text, "a.yaml", Options{Offline: true})
 			require.NoError(t, err, kind)
 		}
 	}

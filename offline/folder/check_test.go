@@ -7,8 +7,6 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 func TestBadTestsOfPoliciesAreProblems(t *testing.T) {
@@ -29,7 +27,7 @@ func TestBadTestsOfPoliciesAreProblems(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, path := range []string{dir, filepath.Join(dir, "x.yaml")} {
-			snap, _, err := Load([]string{path}, filesource.Options{Offline: true})
+			snap, _, err := LoadNonEmpty([]string{path}, Options{Offline: true})
 			if err != nil {
 				t.Fatal(err)
 			}

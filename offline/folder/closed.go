@@ -24,13 +24,13 @@ func (c *contents) addClosed(d k8s.Document, o Options, problem *source.Problem)
 	}
 
 	object, form := objects.DecodeClosed(text, d.File, o.conversion())
-	if form == nil || form.LacksHost || c.note(d, object.ID) != nil {
+	if form == nil || form.LacksHost || c.Note(d, object.ID) != nil {
 		return
 	}
 	if policy, isPolicy := object.Value.(*objects.Policy); isPolicy {
-		c.policies[object.ID] = policy
+		c.Policies[object.ID] = policy
 	} else {
-		c.groups = append(c.groups, form.Group)
+		c.Groups = append(c.Groups, form.Group)
 	}
 
 	problem.Parts = problem.Parts.Or(problem.Text)

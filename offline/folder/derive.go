@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/weirnet/weir/pkg/source/manifest"
+	"github.com/weirnet/weir/pkg/source/objects"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -24,23 +26,23 @@ func (r ref) id() string { return r.kind + "/" + r.namespace + "/" + r.name }
 // family holds the workloads of all files, and the owner of each pod and workload.
 type family struct {
 	templates []*template
-	places    map[ref]Place // of the templates
+	places    map[ref]objects.Place // of the templates
 	parents   map[ref]ref
 }
 
 func familyOf(j joined) family {
-	f := family{places: map[ref]Place{}, parents: map[ref]ref{}}
+	f := family{places: map[ref]objects.Place{}, parents: map[ref]ref{}}
 	for _, e := range j.entries {
 		for _, t := range e.contents.templates {
 			if j.owner[t.id()] == e.path {
 				f.templates = append(f.templates, t)
-				f.places[t.ref] = Place{e.path, e.contents.lines[t.id()]}
+				f.places[t.ref] = objects.Place{File: e.path, Line: e.contents.Lines[t.id()]}
 			}
 		}
 		for _, l := range e.contents.leftOut {
 			for _, t := range l.templates {
 				f.templates = append(f.templates, t)
-				f.places[t.ref] = Place{e.path, l.Document.Line}
+				f.places[t.ref] = objects.Place{File: e.path, Line: l.Document.Line}
 			}
 		}
 		for child, parent := range e.contents.parents {
@@ -52,12 +54,12 @@ func familyOf(j joined) family {
 	return f
 }
 
-func (f family) has(r ref) bool { return f.places[r] != Place{} }
+func (f family) has(r ref) bool { return f.places[r] != objects.Place{} }
 
 // above returns the Deployment of a ReplicaSet and the CronJob of a Job, and else r itself.
 // If r is not in the files, its name tells, together with the labels of one of its pods.
 func (f family) above(r ref, labels workload.Labels) ref {
-	up := ref{kind: map[string]string{kindReplicaSet: kindDeployment, kindJob: kindCronJob}[r.kind], namespace: r.namespace}
+	up := ref{kind: map[string]string{manifest.KindReplicaSet: manifest.KindDeployment, manifest.KindJob: manifest.KindCronJob}[r.kind], namespace: r.namespace}
 	if parent, ok := f.parents[r]; ok && parent.kind == up.kind {
 		return parent
 	}
@@ -67,8 +69,8 @@ func (f family) above(r ref, labels workload.Labels) ref {
 	}
 	up.name = r.name[:dash]
 	suffix := r.name[dash+1:]
-	if up.kind == kindDeployment && slices.Contains(labels, workload.Label{Key: "pod-template-hash", Value: suffix}) ||
-		up.kind == kindCronJob && f.has(up) && strings.Trim(suffix, "0123456789") == "" {
+	if up.kind == manifest.KindDeployment && slices.Contains(labels, workload.Label{Key: "pod-template-hash", Value: suffix}) ||
+		up.kind == manifest.KindCronJob && f.has(up) && strings.Trim(suffix, "0123456789") == "" {
 		return up
 	}
 	return r
@@ -145,7 +147,7 @@ func (s *Snapshot) adopt(t *template) bool {
 // podName names the pod with index i, from 0: db-0, db-1 for a StatefulSet, else web, web-2.
 func (t *template) podName(i int) string {
 	switch {
-	case t.kind == kindStatefulSet:
+	case t.kind == manifest.KindStatefulSet:
 		return t.name + "-" + strconv.Itoa(t.first+i)
 	case i > 0:
 		return t.name + "-" + strconv.Itoa(i+1)
@@ -161,11 +163,11 @@ func (t *template) instance(i int) *workload.Pod {
 	labels := map[string]string{}
 	maps.Copy(labels, p.Labels.Map())
 	switch t.kind {
-	case kindStatefulSet:
+	case manifest.KindStatefulSet:
 		labels["statefulset.kubernetes.io/pod-name"], labels["apps.kubernetes.io/pod-index"] = p.Name, strconv.Itoa(t.first+i)
-	case kindJob, kindCronJob:
+	case manifest.KindJob, manifest.KindCronJob:
 		job := t.name
-		if t.kind == kindCronJob {
+		if t.kind == manifest.KindCronJob {
 			job += "-0" // the name of a real Job ends with its time, so it never equals that of the CronJob
 		}
 		if !t.manual {

@@ -3,7 +3,8 @@
 //
 // Read reads the pods, namespaces, nodes, policies and tests of a folder, and its file lab/outside.yaml, which lists
 // outside hosts. It derives pods from workloads. A file or the standard input can stand for the folder.
-// pkg/source/filesource reads the files as an agent would, and offline/testfile reads the tests.
+// Load does the first half of that, and returns the objects as a Snapshot. pkg/source/manifest reads what an agent
+// would read, Options.Offline adds workloads and Calico's kinds (contents.go), and offline/testfile reads the tests.
 //
 // JoinPeers joins the folders of several clusters into one, whose sketch is the whole mesh. Each cluster has its own
 // names for the others, and may call itself "default" like all of them. So JoinPeers first finds out what each peer

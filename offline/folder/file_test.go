@@ -10,8 +10,7 @@ import (
 )
 
 func TestAPipeInAFolderIsAProblemAndHoldsNothingUp(t *testing.T) {
-	dir := t.TempDir()
-	put(t, dir, "b.yaml", denyAll)
+	dir := write(t, map[string]string{"b.yaml": denyAll})
 	if err := unix.Mkfifo(filepath.Join(dir, "a.yaml"), 0o600); err != nil {
 		t.Fatal(err)
 	}

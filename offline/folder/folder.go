@@ -13,7 +13,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/source/manifest"
 )
 
 // Folder is what was read.
@@ -25,8 +25,8 @@ type Folder struct {
 	Unread []source.Problem // objects, files and subfolders that were left out
 	// Gaps tells what was left out of a repository or a cluster. Unless it is a warning, that may hold a policy.
 	Gaps    []source.Problem
-	Skipped []filesource.Skipped
-	LeftOut []filesource.LeftOut
+	Skipped []manifest.Skipped
+	LeftOut []LeftOut
 	Partial bool // pods may be missing
 	// RemoteReleases holds the NAMESPACE/NAME of each release of Flux or Argo CD whose pods are missing.
 	RemoteReleases []string
@@ -51,15 +51,15 @@ type Broken struct {
 	Err  error
 }
 
-// Read reads a folder, a file or filesource.Stdin, together with the paths in more.
-func Read(path string, o filesource.Options, mode policytypes.Mode, more ...string) (*Folder, error) {
+// Read reads a folder, a file or Stdin, together with the paths in more.
+func Read(path string, o Options, mode policytypes.Mode, more ...string) (*Folder, error) {
 	return read(append([]string{path}, more...), o, mode, func(string) bool { return true })
 }
 
 // ReadTests does the same as Read. But if path is a file, it reads the folder that holds
 // the file, and only the tests of that file.
-func ReadTests(path string, o filesource.Options, mode policytypes.Mode, more ...string) (*Folder, error) {
-	if filesource.IsStream(path) || isFolder(path) {
+func ReadTests(path string, o Options, mode policytypes.Mode, more ...string) (*Folder, error) {
+	if IsStream(path) || isFolder(path) {
 		return Read(path, o, mode, more...)
 	}
 	name := path
@@ -67,7 +67,7 @@ func ReadTests(path string, o filesource.Options, mode policytypes.Mode, more ..
 		name = o.FileName(path)
 	}
 	if render := o.Render; render != nil { // the file is a part of its folder
-		o.Render = func(p string) (*filesource.Rendered, error) {
+		o.Render = func(p string) (*Rendered, error) {
 			if p == path {
 				return nil, nil
 			}
@@ -78,9 +78,9 @@ func ReadTests(path string, o filesource.Options, mode policytypes.Mode, more ..
 }
 
 // read reads paths together, and the tests of the files that are wanted.
-func read(paths []string, o filesource.Options, mode policytypes.Mode, wanted func(file string) bool) (*Folder, error) {
+func read(paths []string, o Options, mode policytypes.Mode, wanted func(file string) bool) (*Folder, error) {
 	o.Offline = true
-	snap, problems, err := filesource.Load(paths, o)
+	snap, problems, err := Load(paths, o)
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +90,7 @@ func read(paths []string, o filesource.Options, mode policytypes.Mode, wanted fu
 	if o.FileName != nil {
 		f.Path = o.FileName(f.Path)
 	}
-	if f.Path == filesource.Stdin {
+	if f.Path == Stdin {
 		f.Path = "the standard input"
 	}
 	for _, d := range snap.Tests {
@@ -165,7 +165,7 @@ func (f *Folder) Cluster() (*simulate.Cluster, error) {
 
 // Sketch turns a snapshot into a sketch of a world. It leaves out the pods that have no
 // address of their own: those in the node's network, and those that have ended.
-func Sketch(snap *filesource.Snapshot, cluster string) simulate.Sketch {
+func Sketch(snap *Snapshot, cluster string) simulate.Sketch {
 	s := simulate.Sketch{Cluster: cluster, Namespaces: map[string]map[string]string{}}
 	s.Services, s.Ingresses = snap.References.Services, snap.Ingresses
 	s.Setup = snap.Setup
@@ -202,7 +202,7 @@ func Sketch(snap *filesource.Snapshot, cluster string) simulate.Sketch {
 }
 
 // Pod converts a pod of the snapshot to one of a sketch.
-func Pod(snap *filesource.Snapshot, key string) simulate.SketchedPod {
+func Pod(snap *Snapshot, key string) simulate.SketchedPod {
 	p := snap.Pods[key]
 	pod := simulate.SketchedPod{Namespace: p.Namespace, Name: p.Name, ServiceAccount: p.ServiceAccount, Labels: p.Labels.Map(), Addrs: p.IPs, Node: p.Node,
 		Replicas: snap.Owners[key].Derived}

@@ -10,7 +10,6 @@ import (
 	"github.com/weirnet/weir/offline/simulate"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 const world = `{apiVersion: v1, kind: Namespace, metadata: {name: x, labels: {team: x}}}
@@ -42,7 +41,7 @@ func write(t *testing.T, files map[string]string) string {
 }
 
 func readDir(path string) (*Folder, error) {
-	return ReadTests(path, filesource.Options{ClusterName: "c", NodeName: "n1", Labels: labels.DefaultFilter()}, types.ModeAlways)
+	return ReadTests(path, Options{ClusterName: "c", NodeName: "n1", Labels: labels.DefaultFilter()}, types.ModeAlways)
 }
 
 func TestAFolderIsReadAsAWorld(t *testing.T) {

@@ -7,13 +7,12 @@ import (
 	"github.com/weirnet/weir/offline/simulate"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 // addOthers adds the pods that have no addresses of their own: those in the network of
 // their node, and those that have ended. A node that is known only from such pods
 // counts as a remote node, as in the agent.
-func addOthers(s *simulate.Sketch, snap *filesource.Snapshot) {
+func addOthers(s *simulate.Sketch, snap *Snapshot) {
 	for _, key := range snap.PodOrder {
 		p := snap.Pods[key]
 		if p.Ended() {

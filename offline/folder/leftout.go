@@ -8,6 +8,7 @@ import (
 	"github.com/weirnet/weir/pkg/mesh/meshapi"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/source/manifest"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -23,8 +24,8 @@ type LeftOut struct {
 }
 
 // leaveOut records an object for the commands that compare two inputs. A schema is large, and decides nothing.
-func (c *contents) leaveOut(object LeftOut, o Options) {
-	if o.Offline && object.Document.Kind != "CustomResourceDefinition" {
+func (c *contents) leaveOut(object LeftOut) {
+	if object.Document.Kind != "CustomResourceDefinition" {
 		c.leftOut = append(c.leftOut, object)
 	}
 }
@@ -35,7 +36,7 @@ func leftOutIn(j joined) (all []LeftOut) {
 	for _, e := range j.entries {
 		for _, l := range e.contents.leftOut {
 			d := l.Document
-			if !e.rest || (meshapi.IsService(d) && j.owner[serviceID(&workload.Service{Namespace: d.Namespace, Name: d.Name})] == e.path) {
+			if !e.rest || (meshapi.IsService(d) && j.owner[manifest.ServiceID(&workload.Service{Namespace: d.Namespace, Name: d.Name})] == e.path) {
 				all = append(all, l)
 			}
 		}
@@ -64,9 +65,4 @@ func (s *Snapshot) takeLeftOut(j joined) (warnings []source.Problem) {
 	first := inexact[0].Document
 	text := fmt.Sprintf(format, strings.Join(slices.Compact(kinds), ", "))
 	return []source.Problem{{File: first.File, Line: first.Line, Field: "kind", Warning: true, Text: text}}
-}
-
-// IsHarmlessKind reports whether a kind is known to make no pods and to be no policy.
-func IsHarmlessKind(group, kind string) bool {
-	return slices.Contains(harmlessKinds[group], kind) || slices.Contains(harmlessGroups, group)
 }

@@ -15,6 +15,8 @@ import (
 
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/source/manifest"
+	"github.com/weirnet/weir/pkg/source/objects"
 )
 
 const (
@@ -22,8 +24,6 @@ const (
 	Stdin = "-"
 	// StdinName is the file name of the standard input in problems and rules.
 	StdinName = "stdin"
-	// MaxOfflineBytes is the longest text that the commands without an agent read.
-	MaxOfflineBytes = 256 << 20
 
 	emptyFile = "is empty; check the command that wrote it"
 )
@@ -58,7 +58,7 @@ func Load(paths []string, o Options) (*Snapshot, []source.Problem, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	snap.Gaps, snap.Partial = all.Gaps, snap.Partial || all.Partial || slices.ContainsFunc(snap.Skipped, Skipped.mayCreatePods)
+	snap.Gaps, snap.Partial = all.Gaps, snap.Partial || all.Partial || slices.ContainsFunc(snap.Skipped, mayCreatePods)
 	return snap, problems, nil
 }
 
@@ -103,8 +103,8 @@ func loadWith(paths []string, rendered []loaded, o Options) (*Snapshot, []source
 	snap, more := merge(j, o)
 	workloads := familyOf(j)
 	snap.derive(workloads, o.Replicas)
-	snap.Skipped = skippedIn(entries)
-	unknown := unknownKinds(snap.Skipped)
+	snap.Skipped = skippedIn(j)
+	unknown := manifest.UnknownKinds(snap.Skipped)
 	if len(rendered) > 0 {
 		unknown = summarizeUnknown(snap.Skipped)
 	}
@@ -138,17 +138,17 @@ func Stat(path string) (fs.FileInfo, error) {
 func listAll(paths []string, o Options) (names []string, problems []source.Problem, err error) {
 	seen := map[string]bool{}
 	for _, p := range paths {
-		listing := Listing{Files: []string{p}}
+		listing := manifest.Listing{Files: []string{p}}
 		if p != Stdin || o.Stream == nil {
 			info, err := Stat(p)
 			if err != nil {
 				return nil, nil, err
 			}
 			if info.IsDir() {
-				if err := unrendered(p); err != nil {
+				if err := manifest.Unrendered(p); err != nil {
 					return nil, nil, err
 				}
-				if listing, err = Look(p); err != nil {
+				if listing, err = manifest.Look(p); err != nil {
 					return nil, nil, fmt.Errorf("reading policies and pods: %w", err)
 				}
 			}
@@ -188,7 +188,7 @@ func loadFile(name string, byName bool, o Options) (f loaded, err error) {
 		if text, err = o.Stream(name); err != nil {
 			return f, err
 		}
-	} else if text, err = ReadFile(name); len(text) > k8s.MaxBytes {
+	} else if text, err = manifest.ReadFile(name); len(text) > k8s.MaxBytes {
 		f.problems = []source.Problem{{File: f.path, Warning: o.Offline && byName,
 			Text: fmt.Sprintf("has %d bytes, but an agent reads at most %d; split it into several files, or pipe it into the command", len(text), k8s.MaxBytes)}}
 	}
@@ -202,7 +202,7 @@ func loadFile(name string, byName bool, o Options) (f loaded, err error) {
 		f.contents, err = o.Cache.read(text, f.path, o)
 	}
 	if err != nil {
-		f.problems = append(f.problems, ProblemsOf(err, f.path)...)
+		f.problems = append(f.problems, objects.ProblemsOf(err, f.path)...)
 	}
 	return f, nil
 }

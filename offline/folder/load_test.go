@@ -1,7 +1,9 @@
 package folder
 
 import (
+	"cmp"
 	"fmt"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,9 +11,19 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/source/kinds"
+	"github.com/weirnet/weir/pkg/source/manifest"
+	"github.com/weirnet/weir/pkg/source/objects"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/workload"
+)
+
+const (
+	podA    = "apiVersion: v1\nkind: Pod\nmetadata: {name: a, namespace: x, labels: {app: a}}\nspec:\n  containers:\n  - name: c\n    image: i\n    ports: [{name: http, containerPort: 80}, {containerPort: 53, protocol: UDP}]\n"
+	denyAll = "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata: {name: deny, namespace: x}\nspec: {podSelector: {}, policyTypes: [Ingress]}\n"
+	service = "apiVersion: v1\nkind: Service\nmetadata: {name: pay, namespace: shop, labels: {tier: out}}\nspec: {ports: [{port: 443}]}\n"
 )
 
 // piped reads documents as the commands without an agent read their standard input.
@@ -27,31 +39,32 @@ func piped(t *testing.T, o Options, docs ...string) (*Snapshot, []source.Problem
 func workloadOf(kind, meta, spec string) string {
 	spec += `template: {metadata: {labels: {app: a}, annotations: null}, spec: {serviceAccountName: robot, hostNetwork: true, futureField: 1,
   initContainers: [{ports: [{containerPort: 1}]}], containers: [{args: [no], ports: [{name: http, containerPort: 80}]}]}}`
-	if kind == kindCronJob {
+	if kind == manifest.KindCronJob {
 		spec = "schedule: '@daily', jobTemplate: {spec: {" + spec + "}}"
 	}
-	return fmt.Sprintf("{apiVersion: %s, kind: %s, metadata: {name: %s}, spec: {%s}}", readKinds[kind], kind, meta, spec)
+	versions := map[string]string{manifest.KindJob: "batch/v1", manifest.KindCronJob: "batch/v1", manifest.KindController: "v1"}
+	return fmt.Sprintf("{apiVersion: %s, kind: %s, metadata: {name: %s}, spec: {%s}}", cmp.Or(versions[kind], "apps/v1"), kind, meta, spec)
 }
 
 func TestEveryKindOfWorkloadGivesAPod(t *testing.T) {
 	for kind, labels := range map[string]map[string]string{
-		kindDeployment: {}, kindDaemonSet: {}, kindReplicaSet: {}, kindController: {},
-		kindStatefulSet: {"statefulset.kubernetes.io/pod-name": "w-0", "apps.kubernetes.io/pod-index": "0"},
-		kindJob:         {"job-name": "w", "batch.kubernetes.io/job-name": "w"},
-		kindCronJob:     {"job-name": "w-0", "batch.kubernetes.io/job-name": "w-0"},
+		manifest.KindDeployment: {}, manifest.KindDaemonSet: {}, manifest.KindReplicaSet: {}, manifest.KindController: {},
+		manifest.KindStatefulSet: {"statefulset.kubernetes.io/pod-name": "w-0", "apps.kubernetes.io/pod-index": "0"},
+		manifest.KindJob:         {"job-name": "w", "batch.kubernetes.io/job-name": "w"},
+		manifest.KindCronJob:     {"job-name": "w-0", "batch.kubernetes.io/job-name": "w-0"},
 	} {
 		snap, problems := piped(t, Options{Namespace: "shop"}, workloadOf(kind, "w", "replicas: 3,"))
 		require.Empty(t, problems, kind)
 		labels["app"] = "a"
 		want := &workload.Pod{Namespace: "shop", Name: "w", Labels: workload.LabelsOf(labels), ServiceAccount: "robot", HostNetwork: true,
 			NamedPorts: []workload.NamedPort{{Name: "http", Proto: types.ProtoTCP, Port: 80}}}
-		if kind == kindStatefulSet {
+		if kind == manifest.KindStatefulSet {
 			want.Name = "w-0"
 		}
 		require.Equal(t, map[string]*workload.Pod{want.Key(): want}, snap.Pods, kind)
 		require.Equal(t, want.NamedPorts, snap.Ports[want.Key()])
 		require.Equal(t, Owner{kind, "w", true}, snap.Owners[want.Key()])
-		require.Equal(t, Place{StdinName, 1}, snap.Places[want.Key()])
+		require.Equal(t, objects.Place{File: StdinName, Line: 1}, snap.Places[want.Key()])
 	}
 }
 
@@ -60,25 +73,25 @@ func TestPodsOfWorkloadsAreNeitherDoubledNorLost(t *testing.T) {
 	pod := func(meta, phase string) string {
 		return "{apiVersion: v1, kind: Pod, metadata: {name: " + meta + "}, status: {phase: " + phase + "}}"
 	}
-	web, set := workloadOf(kindDeployment, "w", ""), workloadOf(kindReplicaSet, "w-5f"+of(kindDeployment, "w"), "")
-	cron := workloadOf(kindCronJob, "c", "")
+	web, set := workloadOf(manifest.KindDeployment, "w", ""), workloadOf(manifest.KindReplicaSet, "w-5f"+of(manifest.KindDeployment, "w"), "")
+	cron := workloadOf(manifest.KindCronJob, "c", "")
 	for _, c := range []struct {
 		name string
 		docs []string
 		want string // pod=owner
 	}{
-		{"a whole dump", []string{web, set, pod("p"+of(kindReplicaSet, "w-5f"), "Running")}, "p=w"},
-		{"a dump without ReplicaSets", []string{web, pod("p, labels: {pod-template-hash: 5f}"+of(kindReplicaSet, "w-5f"), "Running")}, "p=w"},
+		{"a whole dump", []string{web, set, pod("p"+of(manifest.KindReplicaSet, "w-5f"), "Running")}, "p=w"},
+		{"a dump without ReplicaSets", []string{web, pod("p, labels: {pod-template-hash: 5f}"+of(manifest.KindReplicaSet, "w-5f"), "Running")}, "p=w"},
 		{"a dump without pods", []string{set, web}, "w=w"},
-		{"a former revision", []string{set, workloadOf(kindReplicaSet, "w-4e"+of(kindDeployment, "w"), "replicas: 0,")}, "w-5f=w"},
-		{"a job that runs", []string{cron, pod("p"+of(kindJob, "c-291"), "Running")}, "p=c"},
-		{"a job that has ended", []string{cron, pod("p"+of(kindJob, "c-291"), "Succeeded")}, "p=c c=c"},
+		{"a former revision", []string{set, workloadOf(manifest.KindReplicaSet, "w-4e"+of(manifest.KindDeployment, "w"), "replicas: 0,")}, "w-5f=w"},
+		{"a job that runs", []string{cron, pod("p"+of(manifest.KindJob, "c-291"), "Running")}, "p=c"},
+		{"a job that has ended", []string{cron, pod("p"+of(manifest.KindJob, "c-291"), "Succeeded")}, "p=c c=c"},
 		{"a pod written in place of the workload", []string{web, pod("w, labels: {app: a}", "Running")}, "w=w"},
 		{"another pod of the same name", []string{web, pod("w", "Running")}, "w= w-deployment=w"},
-		{"two workloads of one name", []string{web, workloadOf(kindJob, "w", "")}, "w-deployment=w w-job=w"},
-		{"no replicas", []string{workloadOf(kindDeployment, "w", "replicas: 0,")}, "w=w"},
-		{"replicas", []string{workloadOf(kindDeployment, "w", "replicas: 3,"), workloadOf(kindJob, "w-2", "")}, "w=w w-2-deployment=w w-3=w w-2=w-2"},
-		{"ordinals", []string{workloadOf(kindStatefulSet, "s", "replicas: 2, ordinals: {start: 5},")}, "s-5=s s-6=s"},
+		{"two workloads of one name", []string{web, workloadOf(manifest.KindJob, "w", "")}, "w-deployment=w w-job=w"},
+		{"no replicas", []string{workloadOf(manifest.KindDeployment, "w", "replicas: 0,")}, "w=w"},
+		{"replicas", []string{workloadOf(manifest.KindDeployment, "w", "replicas: 3,"), workloadOf(manifest.KindJob, "w-2", "")}, "w=w w-2-deployment=w w-3=w w-2=w-2"},
+		{"ordinals", []string{workloadOf(manifest.KindStatefulSet, "s", "replicas: 2, ordinals: {start: 5},")}, "s-5=s s-6=s"},
 	} {
 		snap, problems := piped(t, Options{Replicas: true}, c.docs...)
 		require.Empty(t, problems, c.name)
@@ -97,12 +110,15 @@ func objectOf(apiVersion, kind string) string {
 func TestOtherKindsAreCountedToldOnceOrRefused(t *testing.T) {
 	secret, knative := objectOf("v1", "Secret"), objectOf("serving.knative.dev/v1", "Service")
 	snap, problems := piped(t, Options{}, secret, knative, secret, knative)
-	require.Equal(t, []Skipped{{"Secret", "v1", 2, Place{StdinName, 1}, false}, {"Service", "serving.knative.dev/v1", 2, Place{StdinName, 6}, true}}, snap.Skipped)
+	require.Equal(t, []manifest.Skipped{
+		{Kind: "Secret", APIVersion: "v1", Count: 2, First: objects.Place{File: StdinName, Line: 1}},
+		{Kind: "Service", APIVersion: "serving.knative.dev/v1", Count: 2, First: objects.Place{File: StdinName, Line: 6}, Unknown: true},
+	}, snap.Skipped)
 	require.Len(t, problems, 1)
 	require.True(t, problems[0].Warning)
 
 	refused := [][2]string{{"example.com/v1", "FirewallPolicy"}, {"example.com/v1", "Namespce"}, {"crd.antrea.io/v1beta1", "NetworkPolicy"}}
-	for _, group := range append([]string{"crd.projectcalico.org", "projectcalico.org", "crd.antrea.io", "networking.k8s.aws"}, policyGroups...) {
+	for _, group := range []string{"crd.projectcalico.org", "projectcalico.org", "crd.antrea.io", "networking.k8s.aws", kinds.NetworkingGroup, kinds.PolicyGroup, kinds.CiliumGroup} {
 		if !strings.HasSuffix(group, "projectcalico.org") { // see calico_test.go
 			refused = append(refused, [2]string{group + "/v1", "Anything"})
 		}
@@ -123,35 +139,9 @@ func TestTheNamespaceThatKustomizeGivesAClusterPolicyIsIgnored(t *testing.T) {
 	require.Contains(t, problems[0].String(), "warning: metadata.namespace")
 }
 
-func TestTheAgentSkipsWorkloadsAndNeverAPolicy(t *testing.T) {
-	s, repo, rows, dir := newSource(t)
-	put(t, dir, "a.yaml", denyAll+"---\n"+workloadOf(kindDeployment, "w", "replicas: many,")+"\n---\n"+objectOf("example.com/v1", "Widget"))
-	scan(t, s)
-	require.Len(t, repo.policies, 1)
-	require.Zero(t, rows.Pods.NumObjects(rows.DB.ReadTxn()))
-	require.Len(t, s.cfg.Warnings.List(), 1)
-	require.Contains(t, s.cfg.Warnings.List()[0].Text, "Widget")
-	for _, text := range []string{
-		objectOf("v1", "ConfigMap"),
-		podA + "---\n" + objectOf("v1", "ConfigMap") + denyAll,
-		podA + "---\n" + objectOf("networking.k8s.io/v1", "Ingress") + denyAll,
-		podA + "---\n" + strings.Replace(denyAll, "NetworkPolicy", "NetworkPolcy", 1),
-		podA + "---\napiVersion: v1\nkind: Names",
-	} {
-		put(t, dir, "a.yaml", text)
-		later(t, s)
-		require.Len(t, repo.policies, 1, text)
-		s, repo = restarted(t, s)
-		later(t, s)
-		require.Len(t, repo.policies, 1, text)
-		require.NotEmpty(t, source.Errors(s.Problems()), text)
-	}
-}
-
 func TestACachedTextGivesTheSameSnapshot(t *testing.T) {
-	text := strings.Join([]string{podA, denyAll, service, objectOf("example.com/v1", "Widget"), objectOf("weir.net/v1", "PolicyTest"), workloadOf(kindJob, "j", "")}, "---\n")
-	o, dir := Options{Offline: true, Cache: &Cache{}}, t.TempDir()
-	put(t, dir, "a.yaml", text)
+	text := strings.Join([]string{podA, denyAll, service, objectOf("example.com/v1", "Widget"), objectOf("weir.net/v1", "PolicyTest"), workloadOf(manifest.KindJob, "j", "")}, "---\n")
+	o, dir := Options{Offline: true, Cache: &Cache{}}, write(t, map[string]string{"a.yaml": text})
 	first, _, err := Load([]string{dir}, o)
 	require.NoError(t, err)
 	got, gotProblems := piped(t, o, text)
@@ -181,4 +171,28 @@ func BenchmarkLoad(b *testing.B) {
 		require.NoError(b, err)
 		require.Len(b, snap.Pods, 20_000)
 	}
+}
+
+func TestTheCommandsJudgeAClusterByTheClosedFormsOfItsObjects(t *testing.T) {
+	const text = `{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: c, namespace: x},
+ spec: {endpointSelector: {}, egress: [{toCIDRs: []}, {toCIDRSet: [{cidrGroupRef: g}]}], egressDeny: [{toCIDRSet: [{cidrGroupRef: g}]}]}}
+---
+{apiVersion: cilium.io/v2, kind: CiliumCIDRGroup, metadata: {name: g}, spec: {externalCIDRs: [192.0.2.0/24, '?']}}`
+	documents, err := k8s.Split([]byte(text), "cluster")
+	require.NoError(t, err)
+	live := func(string) (*Rendered, error) { return &Rendered{Live: true, Documents: documents}, nil }
+
+	snap, _, err := Load([]string{"cluster"}, Options{Offline: true, Render: live})
+	require.NoError(t, err)
+	var rules []string
+	for _, r := range snap.Policies["CiliumNetworkPolicy/x/c"][0].Rules {
+		var prefixes []netip.Prefix
+		for _, peer := range r.Peers {
+			prefixes = append(prefixes, peer.CIDR.Prefix)
+		}
+		rules = append(rules, fmt.Sprint(r.Verdict, prefixes))
+	}
+	require.Equal(t, []string{"allow [192.0.2.0/24]", "deny [192.0.2.0/24 0.0.0.0/0 ::/0]"}, rules)
+	require.Len(t, snap.Refused, 2)
+	require.Contains(t, snap.Refused[0].Text, "in the cluster, the policy is enforced in part; default deny: egress; left out: spec.egress[0]")
 }

@@ -5,11 +5,10 @@ import (
 
 	"github.com/weirnet/weir/offline/simulate"
 	"github.com/weirnet/weir/pkg/mesh/meshapi"
-	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 // addMesh gives a sketch the names of its WeirPeers, and the Services that it shares.
-func addMesh(s *simulate.Sketch, leftOut []filesource.LeftOut) {
+func addMesh(s *simulate.Sketch, leftOut []LeftOut) {
 	for _, l := range leftOut {
 		d := l.Document
 		global, shared := meshapi.SharingOf(d)

@@ -5,12 +5,11 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/source/filesource"
 	"github.com/weirnet/weir/pkg/source/objects"
 )
 
 // furtherNetworks describes the networks that pods ask Multus for, by namespace/name.
-func furtherNetworks(snap *filesource.Snapshot) map[string]source.Problem {
+func furtherNetworks(snap *Snapshot) map[string]source.Problem {
 	found := map[string]source.Problem{}
 	for key, pod := range snap.Pods {
 		var asked []string

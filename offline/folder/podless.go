@@ -10,7 +10,6 @@ import (
 	"github.com/weirnet/weir/offline/simulate"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 // HasAllPodsOf reports whether the folder has workloads in a namespace, and nothing that was not read may add to them.
@@ -21,7 +20,7 @@ func (f *Folder) HasAllPodsOf(namespace string) bool {
 
 // mayLackPodsOf reports whether something that was not read may make pods in a namespace.
 func (f *Folder) mayLackPodsOf(namespace string) bool {
-	mayMakePods := func(l filesource.LeftOut) bool {
+	mayMakePods := func(l LeftOut) bool {
 		isSkippedDeployer := slices.Contains([]string{"Application", "ApplicationSet", "HelmRelease", "Kustomization"}, l.Document.Kind)
 		return isSkippedDeployer || (!l.Harmless && namespaceOfLeftOut(l) == namespace)
 	}

@@ -53,7 +53,7 @@ func (c *contents) addPodTemplates(d k8s.Document, o Options) bool {
 		read.Templates = append(read.Templates, f.path)
 		read.inexact = read.inexact || f.holder["selector"] == nil
 	}
-	c.leaveOut(read, o)
+	c.leaveOut(read)
 	return true
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/weirnet/weir/pkg/mesh/meshapi"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/source/manifest"
 	"github.com/weirnet/weir/pkg/source/objects"
 	"github.com/weirnet/weir/pkg/workload"
 )
@@ -27,19 +28,19 @@ func newCollector() *collector {
 // take adds a file's objects, except those that count from another file, and reports
 // addresses that no host can have.
 func (r *collector) take(file string, c *contents, taken map[string]bool) (problems []source.Problem) {
-	for _, g := range c.groups {
-		if !taken[groupID(g)] {
+	for _, g := range c.Groups {
+		if !taken[manifest.GroupID(g)] {
 			r.refs.Groups[g.Name] = g
 		}
 	}
-	for _, s := range c.services {
-		if !taken[serviceID(s)] {
-			r.refs.Services[serviceKey(s.Namespace, s.Name)] = s
+	for _, s := range c.Services {
+		if !taken[manifest.ServiceID(s)] {
+			r.refs.Services[s.Namespace+"/"+s.Name] = s
 		}
 	}
-	for _, s := range c.slices {
-		if !taken[sliceID(s)] && s.Service != "" {
-			key, at := serviceKey(s.Namespace, s.Service), objects.Place{File: file, Line: c.lines[sliceID(s)]}
+	for _, s := range c.Slices {
+		if !taken[manifest.SliceID(s)] && s.Service != "" {
+			key, at := s.Namespace+"/"+s.Service, objects.Place{File: file, Line: c.Lines[manifest.SliceID(s)]}
 			if key == workload.APIServerService {
 				r.server = at
 			}

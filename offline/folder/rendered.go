@@ -8,7 +8,8 @@ import (
 
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/util/spell"
+	"github.com/weirnet/weir/pkg/source/manifest"
+	"github.com/weirnet/weir/pkg/source/objects"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -42,8 +43,8 @@ func (r *Rendered) load(o Options) (files []loaded) {
 		d, _ = d.WithoutStrayNamespace()
 		d.DefaultNamespace = o.Namespace
 		if err := f.contents.add(d, o); err != nil {
-			f.contents.leaveOut(LeftOut{Document: d, Refused: true}, o)
-			problems := ProblemsOf(err, d.File)
+			f.contents.leaveOut(LeftOut{Document: d, Refused: true})
+			problems := objects.ProblemsOf(err, d.File)
 			if r.Live {
 				f.contents.addClosed(d, o, &problems[len(problems)-1])
 			}
@@ -53,18 +54,6 @@ func (r *Rendered) load(o Options) (files []loaded) {
 		}
 	}
 	return files
-}
-
-// mayDecideVerdicts reports whether an unknown kind of a repository may be a network policy, or
-// a misspelling of a kind that is read.
-func mayDecideVerdicts(d k8s.Document) bool {
-	_, read := readKinds[d.Kind]
-	return read ||
-		isPolicyGroup(d.Group()) ||
-		d.Group() == "apps" ||
-		shortNames[d.Kind] != "" ||
-		strings.Contains(strings.ToLower(d.Kind), "networkpolic") ||
-		spell.Near(d.Kind, append(k8s.Kinds(), k8s.KindTest)) != ""
 }
 
 // applyToLive does to the objects of a cluster what applying the others would do: pods follow
@@ -85,7 +74,7 @@ func applyToLive(j joined) {
 		after[t.ref] = t
 	}
 
-	for _, p := range live.pods {
+	for _, p := range live.Pods {
 		top := f.above(f.parents[ref{"Pod", p.Namespace, p.Name}], p.Labels)
 		old, now := before[top], after[top]
 		if old == nil || old == now {
@@ -103,43 +92,43 @@ func applyToLive(j joined) {
 		p.HostNetwork = now.pod.HostNetwork
 		if !slices.Equal(old.ports, now.ports) {
 			p.NamedPorts = now.pod.NamedPorts
-			live.ports[p.Key()] = now.ports
+			live.Ports[p.Key()] = now.ports
 		}
 	}
 
 	for i := range last {
-		j.entries[i].contents = j.entries[i].contents.withLabelsOf(live.namespaces)
+		j.entries[i].contents = j.entries[i].contents.withLabelsOf(live.Namespaces)
 	}
 }
 
 // withLabelsOf returns a copy whose namespaces also have the labels of their namesakes.
 func (c *contents) withLabelsOf(live []*workload.Namespace) *contents {
 	out := *c
-	out.namespaces = slices.Clone(c.namespaces)
-	for i, n := range c.namespaces {
+	out.Namespaces = slices.Clone(c.Namespaces)
+	for i, n := range c.Namespaces {
 		if at := slices.IndexFunc(live, func(l *workload.Namespace) bool { return l.Name == n.Name }); at >= 0 {
 			merged := *n
 			merged.Labels = map[string]string{}
 			maps.Copy(merged.Labels, live[at].Labels)
 			maps.Copy(merged.Labels, n.Labels)
-			out.namespaces[i] = &merged
+			out.Namespaces[i] = &merged
 		}
 	}
 	return &out
 }
 
 // summarizeUnknown returns one warning for all unknown kinds, of which a repository has dozens.
-func summarizeUnknown(skipped []Skipped) []source.Problem {
-	unknown := filter(skipped, func(s Skipped) bool { return s.Unknown && !s.isMeshPolicy() })
+func summarizeUnknown(skipped []manifest.Skipped) []source.Problem {
+	unknown := filter(skipped, func(s manifest.Skipped) bool { return s.Unknown && !s.IsMeshPolicy() })
 	if len(unknown) < 2 {
-		return unknownKinds(skipped)
+		return manifest.UnknownKinds(skipped)
 	}
 
 	var names []string
 	for _, s := range unknown {
 		names = append(names, s.Kind)
 	}
-	return append(unknownKinds(filter(skipped, Skipped.isMeshPolicy)), source.Problem{
+	return append(manifest.UnknownKinds(filter(skipped, manifest.Skipped.IsMeshPolicy)), source.Problem{
 		File:    unknown[0].First.File,
 		Line:    unknown[0].First.Line,
 		Field:   "kind",
@@ -163,7 +152,7 @@ func (o Options) render(path string) (*Rendered, error) {
 	return o.Render(path)
 }
 
-func (s Skipped) mayCreatePods() bool {
+func mayCreatePods(s manifest.Skipped) bool {
 	return (s.Unknown && s.Kind != "Endpoints") ||
 		slices.Contains([]string{"Application", "ApplicationSet", "HelmRelease", "Kustomization"}, s.Kind)
 }

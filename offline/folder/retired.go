@@ -7,7 +7,6 @@ import (
 	"github.com/weirnet/weir/offline/simulate"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 // DropRetired drops the doubts about policies that are removed together with their workloads or their namespace,
@@ -95,6 +94,6 @@ func (f *Folder) unreadMakers() []string {
 	return names
 }
 
-func namespaceOfLeftOut(l filesource.LeftOut) string {
+func namespaceOfLeftOut(l LeftOut) string {
 	return cmp.Or(l.Document.Namespace, l.Document.DefaultNamespace, "default")
 }

@@ -13,12 +13,11 @@ import (
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/target"
 	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 func targets(t *testing.T) (*Folder, *simulate.Cluster) {
 	t.Helper()
-	f, err := Read("testdata/targets", filesource.Options{ClusterName: "default"}, types.ModeDefault)
+	f, err := Read("testdata/targets", Options{ClusterName: "default"}, types.ModeDefault)
 	require.NoError(t, err)
 	c, err := f.Cluster()
 	require.NoError(t, err)

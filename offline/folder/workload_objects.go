@@ -10,31 +10,10 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/source/manifest"
 	"github.com/weirnet/weir/pkg/source/objects"
 	"github.com/weirnet/weir/pkg/workload"
 )
-
-// The kinds of workloads: objects with a pod template.
-const (
-	kindDeployment  = "Deployment"
-	kindStatefulSet = "StatefulSet"
-	kindDaemonSet   = "DaemonSet"
-	kindReplicaSet  = "ReplicaSet"
-	kindJob         = "Job"
-	kindCronJob     = "CronJob"
-	kindController  = "ReplicationController"
-)
-
-// isWorkload also accepts the former API versions, whose pod templates are the same.
-func isWorkload(d k8s.Document) bool {
-	switch d.Kind {
-	case kindDeployment, kindStatefulSet, kindDaemonSet, kindReplicaSet:
-		return slices.Contains([]string{"apps/v1", "apps/v1beta1", "apps/v1beta2", "extensions/v1beta1"}, d.APIVersion)
-	case kindJob, kindCronJob:
-		return d.APIVersion == "batch/v1" || d.APIVersion == "batch/v1beta1"
-	}
-	return d.Kind == kindController && d.APIVersion == "v1"
-}
 
 // maxReplicas bounds the pods that are derived from one workload.
 const maxReplicas = 5000
@@ -124,7 +103,7 @@ func (c *contents) addWorkload(d k8s.Document, o Options) error {
 		return err
 	}
 	spec, at := &w.Spec, "spec"
-	if d.Kind == kindCronJob {
+	if d.Kind == manifest.KindCronJob {
 		spec, at = spec.JobTemplate.Spec, "spec.jobTemplate.spec"
 	}
 	if spec == nil || spec.Template == nil {
@@ -149,7 +128,7 @@ func (c *contents) addWorkload(d k8s.Document, o Options) error {
 	}
 	c.templates = append(c.templates, t)
 	c.noteOwner(t.ref, w.Metadata.OwnerReferences)
-	return c.note(d, t.id())
+	return c.Note(d, t.id())
 }
 
 // matchLabels returns those of a workload's selector, or nil.

@@ -2,11 +2,10 @@ package folder
 
 import (
 	"github.com/weirnet/weir/offline/simulate"
-	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 // workloadsOf groups the running pods of a snapshot by their owners, in the order of the pods.
-func workloadsOf(snap *filesource.Snapshot) []simulate.Workload {
+func workloadsOf(snap *Snapshot) []simulate.Workload {
 	type id struct{ namespace, kind, name string }
 	var all []simulate.Workload
 	index := map[id]int{}

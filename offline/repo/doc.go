@@ -14,7 +14,7 @@
 //
 // # Neighbours
 //
-// offline/workspace calls it, and gives the documents to pkg/source/filesource. The agent must not link it.
+// offline/workspace calls it, and gives the documents to offline/folder. The agent must not link it.
 // offline/changes compares two of its results.
 //
 // # Rules

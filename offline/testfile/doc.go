@@ -40,7 +40,7 @@
 //
 // # Neighbours
 //
-// policy/k8s decodes strictly, offline/simulate judges, filesource skips the kind, "weir
+// policy/k8s decodes strictly, offline/simulate judges, an agent skips the kind, "weir
 // policy test" prints the results.
 //
 // # Rules

@@ -7,7 +7,6 @@ import (
 	"github.com/weirnet/weir/offline/repo"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/k8s"
-	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 // AcceptFailingCharts makes a warning of each chart that fails to render, because CheckUnseen judges its changes alone.
@@ -38,7 +37,7 @@ func (s *Side) FailingCharts() []repo.Gap {
 }
 
 // withFailingCharts returns the rendered objects, with warnings for the charts that may fail.
-func (s *Side) withFailingCharts() *filesource.Rendered {
+func (s *Side) withFailingCharts() *folder.Rendered {
 	accepted := s.FailingCharts()
 	if len(accepted) == 0 {
 		return s.rendering.objects
@@ -65,8 +64,8 @@ func (s *Side) ReadAlone(name string, objects []k8s.Document) (*folder.Folder, e
 	}
 	o.Labels = labels.DefaultFilter()
 	o.FileName = nil
-	o.Render = func(string) (*filesource.Rendered, error) {
-		return &filesource.Rendered{Documents: objects, Partial: true}, nil
+	o.Render = func(string) (*folder.Rendered, error) {
+		return &folder.Rendered{Documents: objects, Partial: true}, nil
 	}
 	return folder.Read(name, o, s.reader.options.Enforcement)
 }

@@ -6,9 +6,9 @@ import (
 	"sync"
 
 	"github.com/weirnet/weir/offline/amend"
+	"github.com/weirnet/weir/offline/folder"
 	"github.com/weirnet/weir/offline/repo"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 // Renderer returns what tells the writer of files what a path deploys by itself, without a cluster, a context or peers.
@@ -65,9 +65,9 @@ func (s *Side) deploymentOfUser(u repo.User) (amend.Deployment, error) {
 	if err != nil {
 		return amend.Deployment{}, err
 	}
-	o.Render = func(string) (*filesource.Rendered, error) { return &filesource.Rendered{Documents: u.Documents()}, nil }
+	o.Render = func(string) (*folder.Rendered, error) { return &folder.Rendered{Documents: u.Documents()}, nil }
 
-	snap, problems, err := filesource.Load([]string{s.path}, o)
+	snap, problems, err := folder.Load([]string{s.path}, o)
 	if err != nil {
 		return amend.Deployment{}, err
 	}
@@ -84,7 +84,7 @@ func byItself(options Options) Options {
 	return options
 }
 
-func deploymentOf(snap *filesource.Snapshot, problems []source.Problem) amend.Deployment {
+func deploymentOf(snap *folder.Snapshot, problems []source.Problem) amend.Deployment {
 	return amend.Deployment{
 		Policies:   snap.Objects,
 		References: snap.References,

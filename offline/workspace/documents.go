@@ -3,8 +3,9 @@ package workspace
 import (
 	"cmp"
 
+	"github.com/weirnet/weir/offline/folder"
 	"github.com/weirnet/weir/pkg/policy/k8s"
-	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/source/manifest"
 )
 
 // Documents returns the objects of the side's files, of all kinds, as kubectl apply would get them.
@@ -37,12 +38,12 @@ func (s *Side) documentsOf(path string) (documents []k8s.Document, err error) {
 		return rendered.Documents, nil
 	}
 
-	files := filesource.Listing{Files: []string{path}}
-	read := filesource.ReadFile
-	if filesource.IsStream(path) {
+	files := manifest.Listing{Files: []string{path}}
+	read := manifest.ReadFile
+	if folder.IsStream(path) {
 		read = s.reader.readStream
 	} else if IsFolder(path) {
-		if files, err = filesource.Look(path); err != nil {
+		if files, err = manifest.Look(path); err != nil {
 			return nil, err
 		}
 	}

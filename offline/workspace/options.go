@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"net/netip"
 
+	"github.com/weirnet/weir/offline/folder"
 	"github.com/weirnet/weir/offline/yamltext"
 	"github.com/weirnet/weir/pkg/policy/otherengine"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 // DefaultClusterName is the name of a cluster for which neither a flag nor a policy gives one.
@@ -56,8 +56,8 @@ type Options struct {
 	KnownAs string
 
 	// What a command keeps while it opens several sides.
-	Streams *Streams          // needed only if a path is a stream
-	Parsed  *filesource.Cache // nil for a command that reads each text once
+	Streams *Streams      // needed only if a path is a stream
+	Parsed  *folder.Cache // nil for a command that reads each text once
 
 	Warn        func(...source.Problem) // nil drops the warnings
 	ListAllGaps bool                    // a message names all files instead of the first few
@@ -80,5 +80,5 @@ func (f Flag[T]) Or(setting T) T {
 // Cluster holds the objects of a running cluster, or of an agent.
 type Cluster struct {
 	Name    string // stands for a path, also in messages
-	Objects *filesource.Rendered
+	Objects *folder.Rendered
 }

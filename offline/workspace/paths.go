@@ -6,21 +6,22 @@ import (
 	"os"
 	"strings"
 
+	"github.com/weirnet/weir/offline/folder"
 	"github.com/weirnet/weir/offline/yamltext"
-	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/source/manifest"
 	"github.com/weirnet/weir/pkg/util/spell"
 )
 
 // IsFolder reports whether a path is a folder, or a link to one.
 func IsFolder(path string) bool {
-	info, err := filesource.Stat(path)
-	return err == nil && info.IsDir() && path != filesource.Stdin
+	info, err := folder.Stat(path)
+	return err == nil && info.IsDir() && path != folder.Stdin
 }
 
 // Exists reports whether an argument is a path, or stands for the standard input.
 func Exists(arg string) bool {
 	_, err := os.Lstat(arg)
-	return err == nil || arg == filesource.Stdin
+	return err == nil || arg == folder.Stdin
 }
 
 // PrintableName returns a path as it may be shown. It also defuses a name that begins like a command for GitHub or Azure.
@@ -48,10 +49,10 @@ func RefuseEmpty(paths ...string) error {
 
 // isEmptyFile is false for a file that cannot be read, which the reader reports.
 func isEmptyFile(path string) bool {
-	if filesource.IsStream(path) {
+	if folder.IsStream(path) {
 		return false
 	}
-	text, err := filesource.ReadFile(path)
+	text, err := manifest.ReadFile(path)
 	return err == nil && len(bytes.TrimSpace(text)) == 0
 }
 

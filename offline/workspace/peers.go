@@ -16,7 +16,6 @@ import (
 	"github.com/weirnet/weir/offline/repo"
 	"github.com/weirnet/weir/offline/simulate"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 // peer is another cluster of a side's mesh. It has its own reader.
@@ -105,7 +104,7 @@ func relativePath(from, to string) string {
 // that, and the side's folder itself stands for the destination with the peer's name.
 // In an old version, wrong settings count as none, so that a change can repair them.
 func (s *Side) openPeer(name, path string, isOld bool) (peer, error) {
-	if _, err := filesource.Stat(path); err != nil {
+	if _, err := folder.Stat(path); err != nil {
 		return peer{}, err
 	}
 
@@ -154,7 +153,7 @@ func (r *reader) forPeer() *reader {
 	o.Peers = nil
 	o.Alone = false
 	if o.Parsed != nil { // it keeps objects with their default namespace
-		o.Parsed = &filesource.Cache{}
+		o.Parsed = &folder.Cache{}
 	}
 
 	derived := newReader(o)
@@ -203,7 +202,7 @@ func peersWith(peers []peer, of *reader) []peer {
 }
 
 // Mesh returns the sketch of the side's snapshot together with its peers; nil if nothing is known of any.
-func (s *Side) Mesh(snap *filesource.Snapshot) (*simulate.Sketch, error) {
+func (s *Side) Mesh(snap *folder.Snapshot) (*simulate.Sketch, error) {
 	f := &folder.Folder{Path: s.Name(), Sketch: folder.Sketch(snap, s.reader.clusterName), LeftOut: snap.LeftOut}
 	if err := s.joinPeers(f); err != nil {
 		return nil, err

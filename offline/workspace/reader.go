@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/offline/folder"
 	"github.com/weirnet/weir/offline/gate"
 	"github.com/weirnet/weir/offline/repo"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 // reader holds what must be the same for both sides of a comparison. A single side has its own.
@@ -20,8 +20,8 @@ type reader struct {
 	hasSettings bool
 	checkouts   []checkout
 
-	clusterName string                          // empty until a side has been read
-	added       map[string]*filesource.Rendered // the paths that are read together with a side
+	clusterName string                      // empty until a side has been read
+	added       map[string]*folder.Rendered // the paths that are read together with a side
 
 	isPeer        bool     // it reads another cluster of the mesh
 	folderName    string   // see Side.nameOfFolder; of the new side
@@ -29,7 +29,7 @@ type reader struct {
 }
 
 func newReader(options Options) *reader {
-	return &reader{options: options, added: map[string]*filesource.Rendered{}}
+	return &reader{options: options, added: map[string]*folder.Rendered{}}
 }
 
 // useSettings takes nil for a folder without settings.

@@ -3,13 +3,13 @@ package workspace
 import (
 	"slices"
 
+	"github.com/weirnet/weir/offline/folder"
 	"github.com/weirnet/weir/offline/repo"
-	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 // rendering is what a path deploys. The first two fields are nil for plain files, which are read as an agent would.
 type rendering struct {
-	objects    *filesource.Rendered
+	objects    *folder.Rendered
 	repository *repo.Result
 	misspelt   []repo.Gap // files that are meant as tests, but are not read as such
 }
@@ -19,15 +19,15 @@ func (r *reader) newRendering(result *repo.Result) *rendering {
 	if result == nil {
 		return &rendering{}
 	}
-	objects := &filesource.Rendered{Documents: result.Documents, Gaps: r.describeGaps(result.Gaps), Partial: result.Partial}
+	objects := &folder.Rendered{Documents: result.Documents, Gaps: r.describeGaps(result.Gaps), Partial: result.Partial}
 	objects.Charts = result.Charts
 	return &rendering{objects: objects, repository: result}
 }
 
 // Render returns the objects that the side's own path deploys; nil for plain files and streams.
-func (s *Side) Render() (*filesource.Rendered, error) {
+func (s *Side) Render() (*folder.Rendered, error) {
 	if s.absent && s.rendering == nil {
-		return &filesource.Rendered{}, nil
+		return &folder.Rendered{}, nil
 	}
 
 	if s.rendering == nil {
@@ -64,8 +64,8 @@ func (s *Side) RepoOptions() repo.Options {
 	return o
 }
 
-// renderPath answers pkg/source/filesource for any path of the side. An added path is rendered by its own settings.
-func (s *Side) renderPath(path string) (*filesource.Rendered, error) {
+// renderPath answers offline/folder for any path of the side. An added path is rendered by its own settings.
+func (s *Side) renderPath(path string) (*folder.Rendered, error) {
 	if path == s.path {
 		return s.Render()
 	}
@@ -98,10 +98,10 @@ func (r *reader) render(path string, o repo.Options) (*rendering, error) {
 	if cluster := r.options.Cluster; cluster != nil && path == cluster.Name {
 		return &rendering{objects: cluster.Objects}, nil
 	}
-	if filesource.IsStream(path) {
+	if folder.IsStream(path) {
 		return &rendering{}, nil
 	}
-	if _, err := filesource.Stat(path); err != nil {
+	if _, err := folder.Stat(path); err != nil {
 		return nil, err
 	}
 

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/offline/folder"
 	"github.com/weirnet/weir/offline/repo"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 // checkout is a temporary folder with a git revision.
@@ -105,7 +105,7 @@ func (r *reader) checkOut(ctx context.Context, rev revision, label string) (*Sid
 
 	dir, err := repo.Checkout(ctx, rev.from, rev.name, top)
 	if errors.Is(err, repo.ErrNoRevision) {
-		_, missing := filesource.Stat(rev.arg)
+		_, missing := folder.Stat(rev.arg)
 		return nil, fmt.Errorf("%w\nit is also %w", missing, err)
 	}
 	if err == nil && r.options.RunRender != nil {

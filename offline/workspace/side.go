@@ -12,7 +12,7 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/otherengine"
 	"github.com/weirnet/weir/pkg/source"
-	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/source/manifest"
 )
 
 // Side is a folder, a file, a stream or a cluster, together with the paths that are added to it.
@@ -135,18 +135,18 @@ func (s *Side) ClusterName() (string, error) {
 }
 
 // Load returns the objects and their problems. It fails for a folder without YAML.
-func (s *Side) Load() (*filesource.Snapshot, []source.Problem, error) {
-	return s.load(folder.Load)
+func (s *Side) Load() (*folder.Snapshot, []source.Problem, error) {
+	return s.load(folder.LoadNonEmpty)
 }
 
 // LoadOrEmpty is like Load, but returns an empty snapshot for a folder without YAML.
-func (s *Side) LoadOrEmpty() (*filesource.Snapshot, []source.Problem, error) {
-	return s.load(filesource.Load)
+func (s *Side) LoadOrEmpty() (*folder.Snapshot, []source.Problem, error) {
+	return s.load(folder.Load)
 }
 
-type loadFunc func([]string, filesource.Options) (*filesource.Snapshot, []source.Problem, error)
+type loadFunc func([]string, folder.Options) (*folder.Snapshot, []source.Problem, error)
 
-func (s *Side) load(load loadFunc) (*filesource.Snapshot, []source.Problem, error) {
+func (s *Side) load(load loadFunc) (*folder.Snapshot, []source.Problem, error) {
 	defer CollectLess()()
 
 	o, err := s.fileOptions()
@@ -163,7 +163,7 @@ func (s *Side) load(load loadFunc) (*filesource.Snapshot, []source.Problem, erro
 
 // Read returns the world of the side, and warns of what was left out. The caller must look at the folder's Gaps.
 func (s *Side) Read() (*folder.Folder, error) {
-	return s.read(func(o filesource.Options) (*folder.Folder, error) {
+	return s.read(func(o folder.Options) (*folder.Folder, error) {
 		f, err := folder.Read(s.path, o, s.reader.options.Enforcement, s.addedPaths()...)
 		if err == nil {
 			s.addMisspeltTests(f)
@@ -177,7 +177,7 @@ func (s *Side) ReadTests(path string) (*folder.Folder, error) {
 	if path == s.path {
 		return s.Read()
 	}
-	return s.read(func(o filesource.Options) (*folder.Folder, error) {
+	return s.read(func(o folder.Options) (*folder.Folder, error) {
 		return folder.ReadTests(path, o, s.reader.options.Enforcement, s.addedPaths()...)
 	})
 }
@@ -209,7 +209,7 @@ func (s *Side) ReadPartial() (*folder.Folder, error) {
 	return f, nil
 }
 
-func (s *Side) read(read func(filesource.Options) (*folder.Folder, error)) (*folder.Folder, error) {
+func (s *Side) read(read func(folder.Options) (*folder.Folder, error)) (*folder.Folder, error) {
 	defer CollectLess()()
 
 	o, err := s.fileOptions()
@@ -260,14 +260,14 @@ func (s *Side) addedPaths() []string {
 	return s.more
 }
 
-func (s *Side) fileOptions() (filesource.Options, error) {
+func (s *Side) fileOptions() (folder.Options, error) {
 	clusterName, err := s.ClusterName()
 	if err != nil {
-		return filesource.Options{}, err
+		return folder.Options{}, err
 	}
 
 	r := s.reader
-	return filesource.Options{
+	return folder.Options{
 		ClusterName: clusterName,
 		IngressPods: r.ingressPods(),
 		Offline:     true,
@@ -284,8 +284,8 @@ func (s *Side) fileOptions() (filesource.Options, error) {
 
 // RefuseBlank fails if the side is a file or a stream with nothing but comments and separators.
 func (s *Side) RefuseBlank() error {
-	isStream := filesource.IsStream(s.path)
-	read := filesource.ReadFile
+	isStream := folder.IsStream(s.path)
+	read := manifest.ReadFile
 	if isStream {
 		read = s.reader.readStream
 	}

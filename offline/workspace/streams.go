@@ -7,7 +7,8 @@ import (
 	"os"
 	"sync"
 
-	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/offline/folder"
+	"github.com/weirnet/weir/pkg/source/manifest"
 )
 
 // Streams keeps the texts of the standard input and of pipes, which can be read only once.
@@ -26,7 +27,7 @@ func (s *Streams) read(path string) ([]byte, error) {
 
 	from := s.Stdin
 	name := "the standard input"
-	if path != filesource.Stdin {
+	if path != folder.Stdin {
 		f, err := os.Open(path)
 		if err != nil {
 			return nil, err
@@ -36,12 +37,12 @@ func (s *Streams) read(path string) ([]byte, error) {
 		name = "the pipe " + path
 	}
 
-	text, err := io.ReadAll(io.LimitReader(from, filesource.MaxOfflineBytes+1))
+	text, err := io.ReadAll(io.LimitReader(from, manifest.MaxOfflineBytes+1))
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("reading %s: %w", name, err)
-	case len(text) > filesource.MaxOfflineBytes:
-		return nil, fmt.Errorf("%s has more than %d bytes; split it into the files of a folder", name, filesource.MaxOfflineBytes)
+	case len(text) > manifest.MaxOfflineBytes:
+		return nil, fmt.Errorf("%s has more than %d bytes; split it into the files of a folder", name, manifest.MaxOfflineBytes)
 	case len(bytes.TrimSpace(text)) == 0:
 		return nil, fmt.Errorf("%s is empty; check the command that writes into the pipe", name)
 	}

@@ -20,7 +20,6 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/oracle"
 	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/source/filesource"
 	wtypes "github.com/weirnet/weir/pkg/types"
 )
 
@@ -96,7 +95,7 @@ func check(dir, cast string, e example) []string {
 	}
 	var problems []string
 	wrong := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }
-	o := filesource.Options{ClusterName: "default", NodeName: simulate.NodeName}
+	o := folder.Options{ClusterName: "default", NodeName: simulate.NodeName}
 	f, err := folder.Read(dir, o, types.ModeDefault)
 	lint, refused := "", ""
 	modes := map[string]types.Mode{"node": types.ModeDefault}

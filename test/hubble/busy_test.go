@@ -25,7 +25,6 @@ import (
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/source/filesource"
 )
 
 // policyFolder is judged in a cluster without policies.
@@ -34,7 +33,7 @@ type policyFolder string
 func (f policyFolder) Path() string { return string(f) }
 
 func (f policyFolder) Read(context.Context) (func(*history.Record) (staged.Result, error), error) {
-	read, err := folder.Read(string(f), filesource.Options{ClusterName: "default", Labels: labels.DefaultFilter()}, policytypes.ModeDefault)
+	read, err := folder.Read(string(f), folder.Options{ClusterName: "default", Labels: labels.DefaultFilter()}, policytypes.ModeDefault)
 	if err != nil {
 		return nil, err
 	}

@@ -21,7 +21,6 @@ import (
 	"github.com/weirnet/weir/offline/simulate"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/source/filesource"
 	"github.com/weirnet/weir/pkg/testutils"
 	wtypes "github.com/weirnet/weir/pkg/types"
 )
@@ -122,7 +121,7 @@ func (d drawing) populate() (pods []*pod, objects []string) {
 func sketchOf(t *testing.T, objects []string) simulate.Sketch {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "all.yaml"), []byte("---\n"+strings.Join(objects, "\n---\n")), 0o600))
-	f, err := folder.Read(dir, filesource.Options{ClusterName: "default", Labels: labels.DefaultFilter()}, types.ModeDefault)
+	f, err := folder.Read(dir, folder.Options{ClusterName: "default", Labels: labels.DefaultFilter()}, types.ModeDefault)
 	require.NoError(t, err)
 	return f.Sketch
 }

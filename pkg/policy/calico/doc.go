@@ -7,7 +7,7 @@
 //
 // # Neighbours
 //
-// pkg/policy/k8s decodes the objects and translates the policies, pkg/source/filesource collects them, and pkg/policy
+// pkg/policy/k8s decodes the objects and translates the policies, offline/folder collects them, and pkg/policy
 // orders their rules.
 //
 // # Rules

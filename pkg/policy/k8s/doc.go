@@ -15,7 +15,7 @@
 //
 // # Neighbours
 //
-// pkg/source/filesource and the REST API supply the texts, and the policies go to pkg/policy/repository. The file
+// pkg/source/manifest and the REST API supply the texts, and the policies go to pkg/policy/repository. The file
 // source also uses Split and Document.Decode for pods, namespaces and nodes.
 //
 // # Rules

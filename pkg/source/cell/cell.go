@@ -20,13 +20,14 @@ import (
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source/filesource"
 	"github.com/weirnet/weir/pkg/source/ingest"
+	"github.com/weirnet/weir/pkg/source/objects"
 	"github.com/weirnet/weir/pkg/util/startup"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
 // Config of the sources.
 type Config struct {
-	filesource.Options
+	objects.Options
 	Dirs              []string // of objects, to watch
 	DataDir, StateDir string
 	Boot              string         // of the node
@@ -37,6 +38,8 @@ type Config struct {
 	Announce          bool           // keep a WeirNode
 	Mesh              bool           // the cluster can have peers
 	HostPolicy        bool           // the node has built-in rules, which must admit them
+
+	HostPolicyRefusal string // see filesource.Config
 
 	Limits      budget.Limits
 	ClusterPods []netip.Prefix // the prefixes of all pods, beside those of the Nodes
@@ -80,7 +83,7 @@ func (c Config) newSource(rows *tables.Tables, repo *repository.Repository, mirr
 	cfg := filesource.Config{
 		Options: c.Options, Dirs: c.Dirs, DataDir: c.DataDir, StateDir: c.StateDir, Boot: c.Boot,
 		Tables: rows, Policies: &repository.Expiring{Repository: repo, Warnings: warnings}, Warnings: warnings, Logger: log, Changed: tellTrail(log),
-		Drains: true, Limits: c.Limits, PodPrefixes: slices.Concat(c.Leased, c.ClusterPods),
+		HostPolicyRefusal: c.HostPolicyRefusal, Drains: true, Limits: c.Limits, PodPrefixes: slices.Concat(c.Leased, c.ClusterPods),
 	}
 	if mirror != nil {
 		cfg.Mirror = mirror

@@ -3,12 +3,10 @@ package filesource
 import (
 	"fmt"
 	"net/netip"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/weirnet/weir/pkg/policy/k8s"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
 )
@@ -97,17 +95,4 @@ func TestAPolicyWithASpecForNodesKeepsItsLastGoodVersion(t *testing.T) {
 		require.Len(t, repo.policies["CiliumClusterwideNetworkPolicy//c"], 2)
 	}
 	told(t, "the policy is refused", s, codeHeld, "the last good version")
-}
-
-func TestTheCommandsJudgeAClusterByTheClosedFormsOfItsObjects(t *testing.T) {
-	text := strings.Replace(usesGroup, "egress: [", "egress: [{toCIDRs: []}, ", 1) + "\n---\n" + groupWith("{externalCIDRs: [192.0.2.0/24, '?']}")
-	documents, err := k8s.Split([]byte(text), "cluster")
-	require.NoError(t, err)
-	live := func(string) (*Rendered, error) { return &Rendered{Live: true, Documents: documents}, nil }
-
-	snap, _, err := Load([]string{"cluster"}, Options{Offline: true, Render: live})
-	require.NoError(t, err)
-	require.Equal(t, []string{"allow [192.0.2.0/24]", "deny [192.0.2.0/24 0.0.0.0/0 ::/0]"}, cidrsOf(snap.Policies["CiliumNetworkPolicy/x/c"]))
-	require.Len(t, snap.Refused, 2)
-	require.Contains(t, snap.Refused[0].Text, "in the cluster, the policy is enforced in part; default deny: egress; left out: spec.egress[0]")
 }

@@ -1,24 +1,8 @@
-// Package filesource reads folders of Kubernetes YAML and the policies put through the API.
+// Package filesource watches the agent's folders of Kubernetes YAML, and keeps the policies put through the API.
 //
-// # What
-//
-// It reads objects from the files of one or more folders: Pod, Namespace, Node, the
-// policy kinds, and the kinds that policies refer to (Service, EndpointSlice,
-// CiliumCIDRGroup). It watches the folders, and gives the changed files to pkg/source/ingest,
-// which puts them in force. The agent and the commands without an agent find the files of a
-// folder with Look.
-//
-// A Source owns that pipeline, and connects a Mirror of an API server to it (pipeline.go).
-//
-// Load reads files once. With Options.Offline it also derives pods from workloads
-// (derive.go). An agent skips workloads, because only Pod objects are its endpoints. Likewise only
-// Options.Offline reads Calico's kinds (calico.go).
-//
-// # Neighbours
-//
-// pkg/source/cell starts it; the API puts and deletes policies through it, lists the
-// sources and accepts them; cli reads a folder with Load. pkg/source/lastgood stores the
-// versions in force on disk. Warnings go to pkg/health.
+// It reads files with pkg/source/manifest, decides which version of each is in force, and gives the changes to
+// pkg/source/ingest. pkg/source/lastgood stores these versions on disk. pkg/source/cell starts it; the API puts and
+// deletes policies through it, lists the sources and accepts them. Warnings go to pkg/health.
 //
 // # Rules
 //
@@ -46,13 +30,10 @@
 //     for a policy must ask Lost first; if a lost object may select the pod, the policy
 //     in the kernel stays.
 //   - If two files hold the same object, the file whose name sorts first counts, and there
-//     is a warning. Tests of policies (kind PolicyTest) are skipped.
-//   - Well-known kinds that change no verdict are skipped; so are unknown kinds, with one
-//     warning each. A kind that may be a policy or a typing mistake makes its file wrong
-//     (kinds.go). Skipped objects do not count as objects of their file in the rules above.
-//   - Subfolders are read, except hidden ones, links to folders, recipes (Recipe) and
-//     that of weir lab. After an upgrade from an agent that did not read subfolders, they
-//     do not count until somebody accepts the source.
+//     is a warning.
+//   - Skipped objects do not count as objects of their file in the rules above.
+//   - After an upgrade from an agent that did not read subfolders, they do not count until
+//     somebody accepts the source.
 //   - When an object changes that policies refer to, exactly the policies that depend on
 //     it are translated again. A reference to an unknown object is a warning.
 //
@@ -61,9 +42,7 @@
 // An address in a Pod object is ignored, with a warning, if it belongs to a node
 // or cannot be the address of a single host. The rest of the object counts.
 //
-// A mistake in an Ingress, or in the ports of a Service or EndpointSlice, is a warning too,
-// because no policy depends on them. Questions about such an object fail with the mistake.
-// But a mistake that would break a working Service with a cluster IP makes its file wrong.
+// A mistake that is otherwise a warning makes its file wrong if it would break a working Service with a cluster IP.
 //
 // # Try it
 //

@@ -15,6 +15,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/source/lastgood"
+	"github.com/weirnet/weir/pkg/source/manifest"
 	"github.com/weirnet/weir/pkg/source/objects"
 	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
@@ -40,7 +41,7 @@ type file struct {
 type reading struct {
 	text     string // empty once the file is good, because the text is then stored on disk
 	sum      string
-	contents *contents // nil: it cannot be used
+	contents *manifest.Contents // nil: it cannot be used
 	problems []source.Problem
 	stamp    stamp
 	seen     time.Time // when the stamp was first seen
@@ -73,7 +74,7 @@ type folder struct {
 	flat    bool               // see lastgood.Source
 	unknown time.Time          // see lastgood.Source
 	missing string             // why it cannot be read, although it never held anything
-	recipes []Recipe
+	recipes []manifest.Recipe
 	waiting []string // files of folders below that wait until the source is accepted
 }
 
@@ -86,7 +87,7 @@ type trouble struct {
 // look is one look at a folder.
 type look struct {
 	now     time.Time
-	options Options
+	options objects.Options
 	accept  bool          // somebody has accepted the present content of the folder
 	upgrade bool          // the first look after an agent that kept no index
 	wake    time.Duration // when to look again; 0: no need
@@ -105,7 +106,7 @@ func (l *look) again(after time.Duration) {
 func (l *look) folder(old *folder) *folder {
 	next := &folder{path: old.path, dirs: map[string]lastgood.Identity{}, files: map[string]*file{}, held: map[string]trouble{},
 		flat: old.flat && !l.accept, unknown: old.unknown}
-	listing, err := Look(old.path)
+	listing, err := manifest.Look(old.path)
 	if err != nil {
 		if l.accept {
 			old, next.unknown = &folder{path: old.path}, time.Time{}
@@ -134,7 +135,7 @@ func (l *look) folder(old *folder) *folder {
 		case next.inHeld(dir) && known:
 			next.dirs[dir] = was
 		case !next.inHeld(dir) && (dir == next.path || next.holds(dir)):
-			next.dirs[dir] = id
+			next.dirs[dir] = lastgood.Identity(id)
 		}
 	}
 	for dir := range next.held { // a missing folder keeps its former identity
@@ -208,7 +209,7 @@ func (l *look) hold(next, old *folder, dir, why string) {
 }
 
 // readAll reads the files that stand in the folder.
-func (l *look) readAll(old *folder, listing Listing) map[string]reading {
+func (l *look) readAll(old *folder, listing manifest.Listing) map[string]reading {
 	out := map[string]reading{}
 	for _, path := range listing.Files {
 		out[path] = l.read(path, old.files[path])
@@ -226,7 +227,7 @@ func (l *look) read(path string, old *file) reading {
 		}
 		r.seen = old.read.seen
 	}
-	text, writing, err := readWritten(path)
+	text, writing, err := manifest.ReadWritten(path)
 	r.writing = writing
 	if err == nil && len(text) > k8s.MaxBytes {
 		err = fmt.Errorf("has %d bytes, but at most %d are allowed; split it into several files", max(r.stamp.size, int64(len(text))), k8s.MaxBytes)
@@ -252,15 +253,15 @@ func (l *look) parsed(r reading, path string, old *file) reading {
 		return r
 	}
 	var err error
-	if r.contents, err = parse([]byte(r.text), path, l.options); err != nil {
-		r.problems = ProblemsOf(err, path)
+	if r.contents, err = manifest.Parse([]byte(r.text), path, l.options); err != nil {
+		r.problems = objects.ProblemsOf(err, path)
 	}
 	return r
 }
 
 // distrust finds the folders that must be held: those that cannot be read, are different
 // folders than before, or hold none of their former files.
-func (l *look) distrust(next, old *folder, listing Listing, now map[string]reading) {
+func (l *look) distrust(next, old *folder, listing manifest.Listing, now map[string]reading) {
 	for _, dir := range slices.Sorted(maps.Keys(old.dirs)) {
 		if next.inHeld(dir) || !old.inForce(dir) {
 			continue
@@ -269,14 +270,14 @@ func (l *look) distrust(next, old *folder, listing Listing, now map[string]readi
 			l.hold(next, old, dir, err.Error())
 			continue
 		}
-		id, there := listing.Dirs[dir]
+		found, there := listing.Dirs[dir]
 		if !there {
 			if _, err := os.Lstat(dir); err == nil || !missing(err) {
 				l.hold(next, old, dir, dir+" is no longer a folder that the agent reads")
 			}
 			continue // the subfolder was deleted with its files, from a folder that still exists
 		}
-		was := old.dirs[dir]
+		was, id := old.dirs[dir], lastgood.Identity(found)
 		known := was != lastgood.Identity{} // else of another boot
 		switch {
 		case known && was != id && !old.same(dir, now):
@@ -329,7 +330,7 @@ func (f *folder) moved(dir string, now map[string]reading) bool {
 	there := map[string]bool{}
 	for _, r := range now {
 		if r.contents != nil {
-			for _, id := range r.contents.order {
+			for _, id := range r.contents.Order {
 				there[id] = true
 			}
 		}
@@ -345,7 +346,7 @@ func (f *folder) moved(dir string, now map[string]reading) bool {
 }
 
 // take judges every file in the folder, and those that are no longer there.
-func (l *look) take(next, old *folder, listing Listing, now map[string]reading) {
+func (l *look) take(next, old *folder, listing manifest.Listing, now map[string]reading) {
 	for path, r := range now {
 		was := old.files[path]
 		switch {
@@ -423,7 +424,7 @@ func (l *look) judge(path string, was *file, r reading) *file {
 		l.again(min(writtenYet, fewerAfter-still))
 		return l.state(f, was, lostOr(f, source.StateWaiting))
 	}
-	if r.contents != nil && !first && f.versions[0].count() > 0 && len(r.contents.order) == 0 && f.versions[0].Sum != r.sum {
+	if r.contents != nil && !first && f.versions[0].count() > 0 && len(r.contents.Order) == 0 && f.versions[0].Sum != r.sum {
 		r.problems = []source.Problem{{File: path, Text: holdsNothing}}
 	}
 	if len(r.problems) == 0 && (first || f.versions[0].Sum != r.sum) {
@@ -445,7 +446,7 @@ func (l *look) judge(path string, was *file, r reading) *file {
 		f.versions[0].contents = r.contents
 		f.read.text = ""
 		return l.state(f, was, source.StateGood)
-	case !first && !l.accept && len(r.contents.order) < f.versions[0].count() && l.now.Sub(r.seen) < fewerAfter:
+	case !first && !l.accept && len(r.contents.Order) < f.versions[0].count() && l.now.Sub(r.seen) < fewerAfter:
 		l.again(fewerAfter - l.now.Sub(r.seen))
 		return l.state(f, was, lostOr(f, source.StateWaiting))
 	case l.holdsBack(r.contents) || (!first && l.holdsBack(f.versions[0].contents)):

@@ -15,10 +15,12 @@ import (
 	"github.com/stretchr/testify/require"
 	"sigs.k8s.io/yaml"
 
+	offline "github.com/weirnet/weir/offline/folder"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/source/kinds"
+	"github.com/weirnet/weir/pkg/source/manifest"
 	"github.com/weirnet/weir/pkg/source/objects"
 	"github.com/weirnet/weir/pkg/workload"
 	"github.com/weirnet/weir/pkg/workload/tables"
@@ -56,19 +58,19 @@ func (m *keyedMirror) set(t *testing.T, object string, exists bool) {
 }
 
 // entries returns each object as a file. A pod waits for its Namespace.
-func (m *keyedMirror) entries(t *testing.T, o Options) (out []entry) {
+func (m *keyedMirror) entries(t *testing.T, o objects.Options) (out []offline.File) {
 	for id, text := range m.texts {
-		parts, path, c := strings.Split(id, "/"), source.Kubernetes+"/"+id, newContents()
+		parts, path, c := strings.Split(id, "/"), source.Kubernetes+"/"+id, manifest.NewContents()
 		if parts[0] == kinds.Pod && m.texts["Namespace/"+parts[1]] == "" {
 			continue
 		}
 		d, err := k8s.FromJSON([]byte(text), path)
 		require.NoError(t, err)
-		require.NoError(t, c.add(d, o))
-		for _, s := range c.services {
+		require.NoError(t, c.Add(d, o))
+		for _, s := range c.Services {
 			s.FromAPIServer = true
 		}
-		out = append(out, entry{path: path, contents: c})
+		out = append(out, offline.File{Path: path, Contents: c})
 	}
 	return out
 }
@@ -125,7 +127,7 @@ func TestIncrementalResultsEqualTheFullMergeAfterEveryStep(t *testing.T) {
 		s, repo, rows, dir := newSource(t)
 		now, m := time.Now(), &keyedMirror{texts: map[string]string{}}
 		s.now, s.cfg.Labels = func() time.Time { return now }, labels.DefaultFilter()
-		s.cfg.ForeignTunnels = seed%2 == 0
+		s.cfg.Tunnels = seed%2 == 0
 		startKeyed(t, s, m)
 		var owners map[string]string
 		for step := range 80 {
@@ -145,9 +147,13 @@ func TestIncrementalResultsEqualTheFullMergeAfterEveryStep(t *testing.T) {
 				scan(t, s)
 			}
 
-			all := join(append(s.entries(s.folders, s.api), m.entries(t, s.cfg.Options)...), owners)
-			want, problems := merge(all, s.cfg.Options)
-			if owners = all.owner; len(want.APIServer) > 0 {
+			var all []offline.File
+			for _, e := range s.entries(s.folders, s.api) {
+				all = append(all, offline.File{Path: e.path, Contents: e.contents, Held: e.firm, Leftover: e.rest})
+			}
+			o := offline.Options{ClusterName: s.cfg.ClusterName, NodeName: s.cfg.NodeName, Labels: s.cfg.Labels}
+			want, next, problems := offline.Merge(append(all, m.entries(t, s.cfg.Options)...), owners, o)
+			if owners = next; len(want.APIServer) > 0 {
 				want.Nodes = maps.Clone(want.Nodes)
 				want.Nodes[workload.APIServerService] = &workload.Node{Name: workload.APIServerService, Addresses: want.APIServer, APIServer: true}
 			}

@@ -3,6 +3,8 @@ package filesource
 import (
 	"context"
 	"slices"
+
+	"github.com/weirnet/weir/pkg/source/manifest"
 )
 
 // Identities makes filtered label keys count for the identities of pods; see
@@ -22,8 +24,8 @@ type Identities interface {
 func (s *Source) SetIdentities(ids Identities) { s.ids = ids }
 
 // holdsBack reports whether the change of one of these objects must wait; c may be nil.
-func (l *look) holdsBack(c *contents) bool {
-	return l.mustWait != nil && c != nil && slices.ContainsFunc(c.list(), l.mustWait)
+func (l *look) holdsBack(c *manifest.Contents) bool {
+	return l.mustWait != nil && c != nil && slices.ContainsFunc(c.List(), l.mustWait)
 }
 
 // HoldsBack reports whether changes wait for CatchUp.

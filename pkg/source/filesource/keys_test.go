@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/source/objects"
 )
 
 // fakeIdentities records every change of the keys, with the number of policies in force.
@@ -41,7 +42,7 @@ func (f *fakeIdentities) note(call string) {
 
 func TestFilteredKeysComeBeforeTheirPolicyAndGoAfterIt(t *testing.T) {
 	dir := t.TempDir()
-	s := New(Config{Options: Options{Labels: labels.DefaultFilter()}, Dirs: []string{dir}, DataDir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)})
+	s := New(Config{Options: objects.Options{Labels: labels.DefaultFilter()}, Dirs: []string{dir}, DataDir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)})
 	var ids *fakeIdentities
 	start := func() {
 		ids = &fakeIdentities{}
@@ -128,7 +129,7 @@ func (f *stuckIdentities) Want(keys []string) func(context.Context) error {
 
 func TestAPolicyThatWaitsForKeysHoldsBackNoOtherChange(t *testing.T) {
 	dir, now, ids := t.TempDir(), time.Now(), &stuckIdentities{free: make(chan struct{})}
-	s, repo := restarted(t, New(Config{Options: Options{Labels: labels.DefaultFilter()}, Dirs: []string{dir}, DataDir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)}))
+	s, repo := restarted(t, New(Config{Options: objects.Options{Labels: labels.DefaultFilter()}, Dirs: []string{dir}, DataDir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)}))
 	s.SetIdentities(ids)
 	s.now = func() time.Time { return now }
 	scan := func() {

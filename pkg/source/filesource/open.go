@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/source/lastgood"
+	"github.com/weirnet/weir/pkg/source/manifest"
 	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
@@ -72,7 +73,7 @@ func (s *Source) readVersions(x *lastgood.File, path string, read func(lastgood.
 		v := version{Version: known}
 		text, err := read(known)
 		if err == nil {
-			v.contents, err = parse(text, path, s.cfg.Options)
+			v.contents, err = manifest.Parse(text, path, s.cfg.Options)
 		}
 		if v.err = err; err != nil {
 			v.contents = nil
@@ -82,7 +83,7 @@ func (s *Source) readVersions(x *lastgood.File, path string, read func(lastgood.
 			for _, id := range known.Only {
 				ids[id] = true
 			}
-			v.contents = v.contents.only(ids)
+			v.contents = v.contents.Only(ids)
 		}
 		f.versions = append(f.versions, v)
 	}
@@ -106,11 +107,11 @@ func (s *Source) formerAgent() bool {
 // adopt takes over a policy of the API from its text, unless the policy is known already.
 // It reports whether the text holds only policies.
 func (s *Source) adopt(store *lastgood.Store, text []byte) bool {
-	c, err := parse(text, "", s.cfg.Options)
-	if err != nil || len(c.order) != 1 || len(c.policies) != 1 {
+	c, err := manifest.Parse(text, "", s.cfg.Options)
+	if err != nil || len(c.Order) != 1 || len(c.Policies) != 1 {
 		return false
 	}
-	id := c.order[0]
+	id := c.Order[0]
 	if f := s.api[id]; f != nil && f.state == source.StateGood {
 		return true
 	}
@@ -119,7 +120,7 @@ func (s *Source) adopt(store *lastgood.Store, text []byte) bool {
 		s.cfg.Logger.Error("A policy of the API cannot be stored", "policy", id, "error", err)
 		return false
 	}
-	if c, err = parse(text, store.APIPath(id), s.cfg.Options); err != nil {
+	if c, err = manifest.Parse(text, store.APIPath(id), s.cfg.Options); err != nil {
 		return false
 	}
 	v := newVersion("", c)
@@ -137,7 +138,7 @@ func (s *Source) takeOver(store *lastgood.Store) {
 	dir := filepath.Join(s.cfg.StateDir, formerPolicies)
 	paths, _ := filepath.Glob(filepath.Join(dir, "*.yaml")) // fails for a bad pattern only
 	for _, path := range paths {
-		text, err := ReadFile(path)
+		text, err := manifest.ReadFile(path)
 		if err == nil && s.adopt(store, text) {
 			continue
 		}

@@ -26,7 +26,7 @@ type Mirror interface {
 // openPipeline gives the pipeline the stored versions of the folders. unknown is as in ingest.Config.
 func (s *Source) openPipeline(unknown time.Time) {
 	cfg := ingest.Config{
-		Options:     s.cfg.conversion(),
+		Options:     s.cfg.Options,
 		Store:       s.store,
 		Tables:      s.cfg.Tables,
 		Repository:  s.cfg.Policies,

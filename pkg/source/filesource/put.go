@@ -10,6 +10,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/source/manifest"
 	"github.com/weirnet/weir/pkg/source/objects"
 )
 
@@ -24,25 +25,25 @@ var ErrForeign = errors.New("the policy comes from a watched source")
 func (s *Source) Check(text []byte, name string) ([]*policytypes.Policy, []source.Problem) {
 	docs, err := k8s.Split(text, name)
 	if err != nil {
-		return nil, ProblemsOf(err, name)
+		return nil, objects.ProblemsOf(err, name)
 	}
-	c := newContents()
+	c := manifest.NewContents()
 	var errs []error
 	for _, d := range docs {
 		if !d.IsPolicy() {
 			errs = append(errs, objects.Problem(d, "kind", "is not a kind of policy that Weir supports; only policies can be applied"))
 			continue
 		}
-		if isGateway(d) && !s.cfg.readsGateways() {
-			errs = append(errs, objects.Problem(d, "kind", gatewayOff))
+		if manifest.IsGateway(d) && !s.cfg.EgressGateway {
+			errs = append(errs, objects.Problem(d, "kind", manifest.GatewayOff))
 			continue
 		}
-		if err := c.add(d, s.cfg.Options); err != nil {
+		if err := c.Add(d, s.cfg.Options); err != nil {
 			errs = append(errs, err)
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
-		return nil, ProblemsOf(err, name)
+		return nil, objects.ProblemsOf(err, name)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -55,8 +56,8 @@ func (s *Source) Check(text []byte, name string) ([]*policytypes.Policy, []sourc
 	}
 	var out []*policytypes.Policy
 	var warnings []source.Problem
-	for _, id := range c.order {
-		p, missing := c.policies[id].Resolve(references, s.cfg.conversion())
+	for _, id := range c.Order {
+		p, missing := c.Policies[id].Resolve(references, s.cfg.Options)
 		out, warnings = append(out, p.Policies...), append(warnings, missing...)
 	}
 	if len(out) == 0 {
@@ -122,7 +123,7 @@ func (s *Source) keepPolicy(api map[string]*file, d k8s.Document) error {
 		return err
 	}
 	id := obj.ID()
-	c, err := parse(text, s.store.APIPath(id), s.cfg.Options)
+	c, err := manifest.Parse(text, s.store.APIPath(id), s.cfg.Options)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/source/manifest"
 )
 
 func TestAFileThatReturnsJustAfterTheListingIsReadNextTime(t *testing.T) {
@@ -20,7 +21,7 @@ func TestAFileThatReturnsJustAfterTheListingIsReadNextTime(t *testing.T) {
 
 	scan.now = scan.now.Add(time.Minute)
 	missed := &folder{path: dir, dirs: first.dirs, files: map[string]*file{}}
-	scan.take(missed, first, Listing{}, nil)
+	scan.take(missed, first, manifest.Listing{}, nil)
 	require.Equal(t, source.StateBroken, missed.files[path].state)
 
 	require.Equal(t, source.StateGood, scan.folder(missed).files[path].state)

@@ -8,6 +8,7 @@ import (
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/source/ingest"
 	"github.com/weirnet/weir/pkg/source/lastgood"
+	"github.com/weirnet/weir/pkg/source/manifest"
 	"github.com/weirnet/weir/pkg/source/objects"
 	"github.com/weirnet/weir/pkg/testutils/formats"
 )
@@ -25,9 +26,9 @@ func TestReleasedTextsHaveTheObjectsThatTheirIndexNames(t *testing.T) {
 			}
 		}
 		ofFile := func(text []byte, path string) []*objects.Object {
-			c, err := parse(text, path, Options{ClusterName: "default"})
+			c, err := manifest.Parse(text, path, objects.Options{ClusterName: "default"})
 			require.NoError(t, err)
-			return c.list()
+			return c.List()
 		}
 		check("data/policies/", stored.Index.API, ofFile)
 		check("data/sources/", stored.Index.Sources[source.Kubernetes].Files, func(text []byte, path string) []*objects.Object {

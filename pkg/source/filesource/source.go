@@ -20,6 +20,7 @@ import (
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/source/ingest"
 	"github.com/weirnet/weir/pkg/source/lastgood"
+	"github.com/weirnet/weir/pkg/source/manifest"
 	"github.com/weirnet/weir/pkg/source/objects"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
@@ -34,7 +35,7 @@ type policies interface {
 
 // Config of a Source.
 type Config struct {
-	Options
+	objects.Options
 	Dirs     []string // folders to watch
 	Mirror   Mirror   // of an API server; nil: none
 	DataDir  string   // durable: last good versions, policies put through the API
@@ -45,6 +46,8 @@ type Config struct {
 	Warnings *health.Registry // nil: no warnings
 	Logger   *slog.Logger
 	Changed  func(ingest.Change) // called for every file whose objects in force changed; may be nil
+
+	HostPolicyRefusal string // why Put refuses new and changed host policies, with the next step; empty: it takes them
 
 	Drains bool // the caller runs RunDrains; it needs a StateDir
 
@@ -151,6 +154,14 @@ func (s *Source) request(accept string, api map[string]*file) ingest.Request {
 	}}
 }
 
+// entry holds the objects of a file that are in force.
+type entry struct {
+	path     string
+	contents *manifest.Contents // nil: they cannot be read
+	firm     bool               // see objects.Object.Held
+	rest     bool               // see objects.Object.Leftover
+}
+
 // batch returns a state of the folders as a change for the pipeline.
 func (s *Source) batch(folders []*folder, api map[string]*file, entries []entry) *ingest.Batch {
 	next := byPath(entries)
@@ -207,10 +218,10 @@ func byPath(entries []entry) map[string][]entry {
 func replacement(path string, old, now []entry) ingest.File {
 	f := ingest.File{Path: path}
 	for _, e := range old {
-		f.Former = append(f.Former, e.contents.order...)
+		f.Former = append(f.Former, e.contents.Order...)
 	}
 	for _, e := range now {
-		for _, o := range e.contents.list() {
+		for _, o := range e.contents.List() {
 			o.File, o.Held, o.Leftover, o.Position = path, e.firm, e.rest, int32(len(f.Objects))
 			f.Objects = append(f.Objects, o)
 		}
@@ -302,4 +313,10 @@ func (s *Source) Accept(dir string) (source.Folder, error) {
 		return p.ServerStatus(), nil
 	}
 	return s.folderStatus(s.folders[i]), nil
+}
+
+// OutsideAddrs returns the addresses of a host in lab/outside.yaml of the folders. No policy
+// depends on these files, so they are read at each call.
+func (s *Source) OutsideAddrs(name string) ([]netip.Addr, error) {
+	return manifest.OutsideAddrs(s.cfg.Dirs, name)
 }

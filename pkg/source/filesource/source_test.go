@@ -11,10 +11,13 @@ import (
 	"time"
 
 	"github.com/cilium/statedb"
+	"github.com/stretchr/testify/require"
 
+	offline "github.com/weirnet/weir/offline/folder"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/source/lastgood"
+	"github.com/weirnet/weir/pkg/source/objects"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
@@ -61,7 +64,7 @@ func newSource(t *testing.T) (*Source, *fakeRepository, *tables.Tables, string) 
 	dir := t.TempDir()
 	repo := &fakeRepository{policies: map[string][]*policytypes.Policy{}, changed: make(chan struct{}, 1)}
 	s := New(Config{
-		Options: Options{ClusterName: "default", NodeName: "n1"}, Dirs: []string{dir}, DataDir: t.TempDir(),
+		Options: objects.Options{ClusterName: "default", NodeName: "n1"}, Dirs: []string{dir}, DataDir: t.TempDir(),
 		Tables: rows, Policies: repo, Logger: slog.New(slog.DiscardHandler),
 	})
 	return s, repo, rows, dir
@@ -119,7 +122,7 @@ func TestAFolderBecomesRowsAndPolicies(t *testing.T) {
 	if !ok || pod.Labels.Map()["app"] != "a" || len(pod.NamedPorts) != 1 || pod.NamedPorts[0].Port != 80 {
 		t.Fatalf("pod: %+v", pod)
 	}
-	if snap, _, err := Load([]string{dir}, s.cfg.Options); err != nil || len(snap.Ports["x/a"]) != 2 || snap.Ports["x/a"][1].Port != 53 {
+	if snap, _, err := offline.Load([]string{dir}, offline.Options{}); err != nil || len(snap.Ports["x/a"]) != 2 || snap.Ports["x/a"][1].Port != 53 {
 		t.Fatalf("ports: %+v, %v", snap, err)
 	}
 	if n, ok := rows.LocalNode(txn); !ok || len(n.Addresses) != 1 {
@@ -271,17 +274,6 @@ func TestTheWatchAppliesAChangedFile(t *testing.T) {
 	}
 }
 
-func FuzzParse(f *testing.F) {
-	f.Add([]byte(podA + "---\n" + denyAll))
-	f.Add([]byte(partners + "---\n" + service + "---\n" + slice + "---\n" + egressTo("p", "toServices: [{k8sService: {serviceName: pay, namespace: shop}}]")))
-	f.Fuzz(func(t *testing.T, text []byte) {
-		c, err := parse(text, "f", Options{})
-		if (c == nil) == (err == nil) {
-			t.Fatal("neither contents nor an error, or both")
-		}
-	})
-}
-
 type policytypesPolicy = policytypes.Policy
 
 func newTables(t *testing.T) *tables.Tables {
@@ -299,4 +291,33 @@ func (s *Source) folderIDs() map[string]lastgood.Identity {
 		panic(err)
 	}
 	return s.store.Index().Sources[s.cfg.Dirs[0]].Dirs
+}
+
+func TestTheAgentSkipsWorkloadsAndNeverAPolicy(t *testing.T) {
+	objectOf := func(apiVersion, kind string) string {
+		return "apiVersion: " + apiVersion + "\nkind: " + kind + "\nmetadata: {name: o}\n"
+	}
+	deployment := objectOf("apps/v1", "Deployment") + "spec: {replicas: many, template: {metadata: {labels: {app: a}}, spec: {containers: [{name: c}]}}}\n"
+	s, repo, rows, dir := newSource(t)
+	put(t, dir, "a.yaml", denyAll+"---\n"+deployment+"---\n"+objectOf("example.com/v1", "Widget"))
+	scan(t, s)
+	require.Len(t, repo.policies, 1)
+	require.Zero(t, rows.Pods.NumObjects(rows.DB.ReadTxn()))
+	require.Len(t, s.cfg.Warnings.List(), 1)
+	require.Contains(t, s.cfg.Warnings.List()[0].Text, "Widget")
+	for _, text := range []string{
+		objectOf("v1", "ConfigMap"),
+		podA + "---\n" + objectOf("v1", "ConfigMap") + denyAll,
+		podA + "---\n" + objectOf("networking.k8s.io/v1", "Ingress") + denyAll,
+		podA + "---\n" + strings.Replace(denyAll, "NetworkPolicy", "NetworkPolcy", 1),
+		podA + "---\napiVersion: v1\nkind: Names",
+	} {
+		put(t, dir, "a.yaml", text)
+		later(t, s)
+		require.Len(t, repo.policies, 1, text)
+		s, repo = restarted(t, s)
+		later(t, s)
+		require.Len(t, repo.policies, 1, text)
+		require.NotEmpty(t, source.Errors(s.Problems()), text)
+	}
 }

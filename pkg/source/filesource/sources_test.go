@@ -13,10 +13,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	offline "github.com/weirnet/weir/offline/folder"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/source/lastgood"
+	"github.com/weirnet/weir/pkg/source/manifest"
 	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
@@ -219,7 +221,7 @@ func TestN01TheMarkSaysThatAFolderIsMeantToBeEmpty(t *testing.T) {
 	s, repo, _, dir := newSource(t)
 	fill(t, dir)
 	scan(t, s)
-	put(t, dir, EmptyMark, "")
+	put(t, dir, manifest.EmptyMark, "")
 	remove(t, dir, "a.yaml")
 	remove(t, dir, "c.yaml")
 	later(t, s)
@@ -724,7 +726,7 @@ func TestN59FoldersBelowAreRead(t *testing.T) {
 	must(t, os.Symlink("..", filepath.Join(dir, "team", "loop")))
 	scan(t, s)
 	have(t, "below", repo, "a")
-	list, err := Files(dir)
+	list, err := offline.Files(dir)
 	if err != nil || len(list) != 1 || list[0] != filepath.Join(dir, "team/sub/a.yaml") {
 		t.Errorf("%v, %v", list, err)
 	}
@@ -736,7 +738,7 @@ func TestN59FoldersBelowAreRead(t *testing.T) {
 	if !strings.Contains(text, "kubectl kustomize "+dir+"/kust") || !strings.Contains(text, "helm template "+dir+"/chart") || len(named) != 2 {
 		t.Errorf("named: %s", text)
 	}
-	_, problems, err := Load([]string{dir}, Options{})
+	_, problems, err := offline.Load([]string{dir}, offline.Options{})
 	if err != nil || len(problems) != 2 || !problems[0].Warning {
 		t.Errorf("without an agent: %v, %v", problems, err)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/source/ingest"
+	"github.com/weirnet/weir/pkg/source/manifest"
 	"github.com/weirnet/weir/pkg/source/objects"
 	"github.com/weirnet/weir/pkg/util/diagnosis"
 	"github.com/weirnet/weir/pkg/util/spell"
@@ -157,7 +158,7 @@ func (s *Source) tell() {
 		}
 		refused = append(refused, health.Warning{Subject: place, Text: objects.Summary(notTaken[place]), Next: "correct the object; for details: " + s.inspect("validate", notTaken[place][0].File)})
 	}
-	for _, p := range unknownKinds(skippedIn(s.entries(s.folders, nil))) {
+	for _, p := range manifest.UnknownKinds(s.skipped()) {
 		kinds = append(kinds, health.Warning{Subject: fmt.Sprint(p.File, ":", p.Line), Text: objects.Summary([]source.Problem{p}), Next: "move the objects of this kind out of " + s.around(p.File)})
 	}
 	if err := pipeline.Unstored(); err != nil {
@@ -171,6 +172,17 @@ func (s *Source) tell() {
 		s.cfg.Warnings.Replace(c.code, c.ws...)
 		s.log(c.code, before, c.ws)
 	}
+}
+
+// skipped adds up the objects of the folders that are not read.
+func (s *Source) skipped() []manifest.Skipped {
+	entries := filter(s.entries(s.folders, nil), func(e entry) bool { return !e.rest && e.contents != nil && e.contents.Skipped != nil })
+	slices.SortStableFunc(entries, func(a, b entry) int { return strings.Compare(a.path, b.path) })
+	var all []manifest.Skips
+	for _, e := range entries {
+		all = append(all, e.contents.Skipped)
+	}
+	return manifest.SumSkipped(all)
 }
 
 // inspect returns the command that shows the details of a problem in a file. check is the

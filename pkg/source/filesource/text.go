@@ -55,7 +55,7 @@ func (s *Source) storedText(id string) (text []byte, r policytypes.Resource) {
 		return nil, r
 	}
 	for _, v := range holder.versions {
-		if v.contents != nil && v.contents.policies[id] != nil {
+		if v.contents != nil && v.contents.Policies[id] != nil {
 			text, _ = read(v.Version)
 			break
 		}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/fsnotify/fsnotify"
 
-	"github.com/weirnet/weir/pkg/source/lastgood"
+	"github.com/weirnet/weir/pkg/source/manifest"
 	"github.com/weirnet/weir/pkg/util/wait"
 )
 
@@ -29,14 +29,14 @@ func (s *Source) ask() {
 // watch follows the folders of the sources and those below.
 type watch struct {
 	*fsnotify.Watcher
-	dirs map[string]lastgood.Identity
+	dirs map[string]manifest.Identity
 }
 
 // follow watches all folders that exist now, and reports whether one of them is new.
 func (w *watch) follow(sources []string) (fresh bool) {
-	now := map[string]lastgood.Identity{}
+	now := map[string]manifest.Identity{}
 	for _, dir := range sources {
-		if listing, err := Look(dir); err == nil {
+		if listing, err := manifest.Look(dir); err == nil {
 			for d, id := range listing.Dirs {
 				now[d] = id
 			}
@@ -63,7 +63,7 @@ func (s *Source) Run(ctx context.Context) error {
 		return fmt.Errorf("watching folders: %w; raise fs.inotify.max_user_instances", err)
 	}
 	defer watcher.Close()
-	w := &watch{watcher, map[string]lastgood.Identity{}}
+	w := &watch{watcher, map[string]manifest.Identity{}}
 	timer := time.NewTimer(settle)
 	defer timer.Stop()
 	w.follow(s.cfg.Dirs)

@@ -6,6 +6,16 @@ import (
 	"testing"
 
 	"github.com/weirnet/weir/pkg/policy/k8s"
+	"github.com/weirnet/weir/pkg/source/objects"
+)
+
+const (
+	podA     = "apiVersion: v1\nkind: Pod\nmetadata: {name: a, namespace: x, labels: {app: a}}\nspec:\n  containers:\n  - name: c\n    image: i\n    ports: [{name: http, containerPort: 80}, {containerPort: 53, protocol: UDP}]\n"
+	denyAll  = "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nmetadata: {name: deny, namespace: x}\nspec: {podSelector: {}, policyTypes: [Ingress]}\n"
+	partners = "apiVersion: cilium.io/v2\nkind: CiliumCIDRGroup\nmetadata: {name: partners, labels: {who: partner}}\nspec: {externalCIDRs: [203.0.113.0/24]}\n"
+	service  = "apiVersion: v1\nkind: Service\nmetadata: {name: pay, namespace: shop, labels: {tier: out}}\nspec: {ports: [{port: 443}]}\n"
+	slice    = "apiVersion: discovery.k8s.io/v1\nkind: EndpointSlice\nmetadata: {name: pay-1, namespace: shop, labels: {kubernetes.io/service-name: pay}}\n" +
+		"addressType: IPv4\nports: [{port: 443}]\nendpoints:\n- addresses: [203.0.113.10]\n- {addresses: [203.0.113.11], conditions: {ready: false}}\n"
 )
 
 // FuzzObjects reads files of objects: an error names the file, and what is taken
@@ -18,7 +28,7 @@ func FuzzObjects(f *testing.F) {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		c, err := parse(text, "f", Options{ClusterName: "c", NodeName: "n"})
+		c, err := Parse(text, "f", objects.Options{ClusterName: "c", NodeName: "n"})
 		if err != nil {
 			var fe *k8s.FieldError
 			if !errors.As(err, &fe) || fe.File != "f" {
@@ -26,27 +36,39 @@ func FuzzObjects(f *testing.F) {
 			}
 			return
 		}
-		again, err := parse(text, "f", Options{ClusterName: "c", NodeName: "n"})
+		again, err := Parse(text, "f", objects.Options{ClusterName: "c", NodeName: "n"})
 		if err != nil || !reflect.DeepEqual(c, again) {
 			t.Fatalf("read again: %+v, then %+v, %v", c, again, err)
 		}
-		objects := len(c.pods) + len(c.namespaces) + len(c.nodes) + len(c.policies) + len(c.groups) + len(c.services) + len(c.slices) + len(c.ingresses)
-		if objects != len(c.order) || len(c.order) != len(c.lines) || objects > len(text) {
-			t.Fatalf("%d objects, %d ids, %d lines", objects, len(c.order), len(c.lines))
+		objects := len(c.Pods) + len(c.Namespaces) + len(c.Nodes) + len(c.Policies) + len(c.Groups) + len(c.Services) + len(c.Slices) + len(c.Ingresses)
+		if objects != len(c.Order) || len(c.Order) != len(c.Lines) || objects > len(text) {
+			t.Fatalf("%d objects, %d ids, %d lines", objects, len(c.Order), len(c.Lines))
 		}
-		for _, p := range c.pods {
+		for _, p := range c.Pods {
 			for _, a := range p.IPs {
 				if !a.IsValid() || a.Zone() != "" || a.Is4In6() {
 					t.Fatalf("pod %s has the address %v", p.Key(), a)
 				}
 			}
 		}
-		for _, n := range c.nodes {
+		for _, n := range c.Nodes {
 			for _, a := range n.Addresses {
 				if !a.IsValid() || a.Zone() != "" || a.Is4In6() {
 					t.Fatalf("node %s has the address %v", n.Name, a)
 				}
 			}
+		}
+	})
+}
+
+func FuzzParse(f *testing.F) {
+	f.Add([]byte(podA + "---\n" + denyAll))
+	f.Add([]byte(partners + "---\n" + service + "---\n" + slice + "---\n" +
+		"{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: p, namespace: shop}, spec: {endpointSelector: {}, egress: [{toServices: [{k8sService: {serviceName: pay, namespace: shop}}]}]}}"))
+	f.Fuzz(func(t *testing.T, text []byte) {
+		c, err := Parse(text, "f", objects.Options{})
+		if (c == nil) == (err == nil) {
+			t.Fatal("neither contents nor an error, or both")
 		}
 	})
 }

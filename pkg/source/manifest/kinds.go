@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/pkg/egress"
-	"github.com/weirnet/weir/pkg/mesh/meshapi"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/source/kinds"
@@ -17,11 +16,34 @@ import (
 	"github.com/weirnet/weir/pkg/util/spell"
 )
 
+// The kinds of workloads: objects with a pod template.
+const (
+	KindDeployment  = "Deployment"
+	KindStatefulSet = "StatefulSet"
+	KindDaemonSet   = "DaemonSet"
+	KindReplicaSet  = "ReplicaSet"
+	KindJob         = "Job"
+	KindCronJob     = "CronJob"
+	KindController  = "ReplicationController"
+)
+
+// IsWorkload reports whether an object is of one of these kinds. It also accepts the former
+// API versions, whose pod templates are the same.
+func IsWorkload(d k8s.Document) bool {
+	switch d.Kind {
+	case KindDeployment, KindStatefulSet, KindDaemonSet, KindReplicaSet:
+		return slices.Contains([]string{"apps/v1", "apps/v1beta1", "apps/v1beta2", "extensions/v1beta1"}, d.APIVersion)
+	case KindJob, KindCronJob:
+		return d.APIVersion == "batch/v1" || d.APIVersion == "batch/v1beta1"
+	}
+	return d.Kind == KindController && d.APIVersion == "v1"
+}
+
 // readKinds holds the apiVersion of each kind that is read, apart from policies and tests.
 var readKinds = func() map[string]string {
 	read := map[string]string{
-		kindDeployment: "apps/v1", kindStatefulSet: "apps/v1", kindDaemonSet: "apps/v1", kindReplicaSet: "apps/v1",
-		kindJob: "batch/v1", kindCronJob: "batch/v1", kindController: "v1",
+		KindDeployment: "apps/v1", KindStatefulSet: "apps/v1", KindDaemonSet: "apps/v1", KindReplicaSet: "apps/v1",
+		KindJob: "batch/v1", KindCronJob: "batch/v1", KindController: "v1",
 	}
 	for _, k := range kinds.All {
 		if !k.IsPolicy() {
@@ -87,51 +109,50 @@ var shortNames = map[string]string{"netpol": "NetworkPolicy", "cnp": "CiliumNetw
 type Skipped struct {
 	Kind, APIVersion string
 	Count            int
-	First            Place
+	First            objects.Place
 	Unknown          bool // the kind is not known to be harmless, so there is a warning
 }
 
-// skip counts an object that is not read, or refuses it if skipping could hide a policy or
-// a typing mistake.
-func (c *contents) skip(d k8s.Document, o Options) error {
-	known := isWorkload(d) || slices.Contains(harmlessKinds[d.Group()], d.Kind) || inHarmlessGroup(d, o) || (o.Offline && meshapi.IsKnown(d))
-	harmless := known || slices.Contains(o.SkipKinds, d.Kind)
-	lenient := o.rendered || (o.Offline && Skipped{APIVersion: d.APIVersion}.isMeshPolicy())
-	if !harmless && (!lenient || mayDecideVerdicts(d)) {
-		if err := refusal(d, o); err != nil {
-			return err
-		}
-	}
-	if o.Offline && !harmless && c.addPodTemplates(d, o) {
-		return nil
-	}
-	c.leaveOut(LeftOut{Document: d, Harmless: known}, o)
-	c.skipped.add(Skipped{d.Kind, d.APIVersion, 1, Place{d.File, d.Line}, !harmless})
-	return nil
+// Skip counts an object that is not read.
+func (c *Contents) Skip(d k8s.Document, unknown bool) {
+	c.Skipped.Add(Skipped{d.Kind, d.APIVersion, 1, objects.Place{File: d.File, Line: d.Line}, unknown})
 }
 
-// inHarmlessGroup excepts the rules of Kyverno that make policies. For rendered objects, Options.Render reports them.
-func inHarmlessGroup(d k8s.Document, o Options) bool {
-	if !slices.Contains(harmlessGroups, d.Group()) || mayDecideVerdicts(d) {
-		return false
-	}
-	if o.rendered {
+// IsHarmlessKind reports whether a kind is known to make no pods and to be no policy.
+func IsHarmlessKind(group, kind string) bool {
+	return slices.Contains(harmlessKinds[group], kind) || slices.Contains(harmlessGroups, group)
+}
+
+// IsHarmless reports whether an agent skips an object without a warning. It does not skip the rules of
+// Kyverno that make policies in this way.
+func IsHarmless(d k8s.Document) bool {
+	if IsWorkload(d) || slices.Contains(harmlessKinds[d.Group()], d.Kind) {
 		return true
+	}
+	if !slices.Contains(harmlessGroups, d.Group()) || MayDecideVerdicts(d) {
+		return false
 	}
 	text, err := d.Text()
 	lower := strings.ToLower(string(text))
 	return err == nil && (!strings.Contains(lower, "networkpolic") || !strings.Contains(lower, "generate") && !strings.Contains(lower, "mutat"))
 }
 
-// refusal says why an object of an unknown kind must not be skipped; nil if it may.
-func refusal(d k8s.Document, o Options) error {
-	group, leave := d.Group(), "move it to another folder"
-	if o.Offline {
-		leave = "skip it with --skip-kind " + d.Kind
-		if slices.Contains(k8s.Kinds(), d.Kind) {
-			leave += ", which keeps the supported policies of that name"
-		}
-	}
+// MayDecideVerdicts reports whether an unknown kind of a repository may be a network policy, or
+// a misspelling of a kind that is read.
+func MayDecideVerdicts(d k8s.Document) bool {
+	_, read := readKinds[d.Kind]
+	return read ||
+		isPolicyGroup(d.Group()) ||
+		d.Group() == "apps" ||
+		shortNames[d.Kind] != "" ||
+		strings.Contains(strings.ToLower(d.Kind), "networkpolic") ||
+		spell.Near(d.Kind, append(k8s.Kinds(), k8s.KindTest)) != ""
+}
+
+// Refusal says why an object of an unknown kind must not be skipped, which could hide a policy or a
+// typing mistake; nil if it may. leave tells the user how to leave the object out on purpose.
+func Refusal(d k8s.Document, leave string) error {
+	group := d.Group()
 	builtIn := !strings.Contains(group, ".") // the group of a custom resource has a dot
 	version, read := readKinds[d.Kind]
 	if read && (builtIn || spell.Near(group, []string{k8s.Document{APIVersion: version}.Group()}) != "") {
@@ -147,9 +168,7 @@ func refusal(d k8s.Document, o Options) error {
 	case isPolicyGroup(group) || strings.Contains(strings.ToLower(d.Kind), "polic"):
 		return objects.Problem(d, "kind", fmt.Sprintf("%s (%s) is not supported and may affect traffic; rewrite it as a Kubernetes NetworkPolicy or a CiliumNetworkPolicy if possible, or %s", d.Kind, d.APIVersion, leave))
 	case d.Kind == "Endpoints" && group == "": // a deny rule may refer to its Service
-		if !o.Offline {
-			return objects.Problem(d, "kind", "Endpoints (v1) is not supported; write its addresses as an EndpointSlice, or "+leave)
-		}
+		return objects.Problem(d, "kind", "Endpoints (v1) is not supported; write its addresses as an EndpointSlice, or "+leave)
 	case builtIn:
 		return objects.Problem(d, "kind", fmt.Sprintf("%q is not a kind of %s; correct kind or apiVersion, or %s", d.Kind, d.APIVersion, leave))
 	case d.Name == "": // a file that was cut off may end like this
@@ -158,12 +177,13 @@ func refusal(d k8s.Document, o Options) error {
 	return nil
 }
 
-// skips holds the skipped objects by kind and apiVersion.
-type skips map[string]Skipped
+// Skips holds the skipped objects by kind and apiVersion.
+type Skips map[string]Skipped
 
-func (s *skips) add(more Skipped) {
+// Add counts more objects of a kind.
+func (s *Skips) Add(more Skipped) {
 	if *s == nil {
-		*s = skips{}
+		*s = Skips{}
 	}
 	key := more.Kind + " " + more.APIVersion
 	if was, ok := (*s)[key]; ok {
@@ -172,12 +192,12 @@ func (s *skips) add(more Skipped) {
 	(*s)[key] = more
 }
 
-// skippedIn adds up the skipped objects of files. The result is sorted by kind.
-func skippedIn(entries []entry) (out []Skipped) {
-	var all skips
-	for _, e := range inOrder(filter(entries, func(e entry) bool { return !e.rest && e.contents != nil && e.contents.skipped != nil })) {
-		for _, s := range e.contents.skipped {
-			all.add(s)
+// SumSkipped adds up the skipped objects of files, which come in the order of their names. The result is sorted by kind.
+func SumSkipped(files []Skips) (out []Skipped) {
+	var all Skips
+	for _, skips := range files {
+		for _, s := range skips {
+			all.Add(s)
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(all)) {
@@ -186,23 +206,24 @@ func skippedIn(entries []entry) (out []Skipped) {
 	return out
 }
 
-func (s Skipped) isMeshPolicy() bool {
+// IsMeshPolicy reports whether the kind is a policy of a service mesh.
+func (s Skipped) IsMeshPolicy() bool {
 	return slices.Contains([]string{"security.istio.io", "policy.linkerd.io"}, k8s.Document{APIVersion: s.APIVersion}.Group())
 }
 
-// unknownKinds returns one warning for each skipped kind that is not known to be harmless.
-func unknownKinds(skipped []Skipped) (out []source.Problem) {
+// UnknownKinds returns one warning for each skipped kind that is not known to be harmless.
+func UnknownKinds(skipped []Skipped) (out []source.Problem) {
 	for _, s := range skipped {
 		if !s.Unknown {
 			continue
 		}
-		if s.isMeshPolicy() {
+		if s.IsMeshPolicy() {
 			out = append(out, source.Problem{File: s.First.File, Line: s.First.Line, Field: "kind", Warning: true,
 				Text: fmt.Sprintf("%s (%s) belongs to a service mesh, whose rules are not judged; they may still deny what Weir allows, and an agent refuses a file that has one", s.Kind, s.APIVersion)})
 			continue
 		}
 		if s.Kind == egress.Kind {
-			out = append(out, source.Problem{File: s.First.File, Line: s.First.Line, Field: "kind", Warning: true, Text: s.Kind + " " + gatewayOff})
+			out = append(out, source.Problem{File: s.First.File, Line: s.First.Line, Field: "kind", Warning: true, Text: s.Kind + " " + GatewayOff})
 			continue
 		}
 		next := "if this kind creates pods, add a Pod with their labels"

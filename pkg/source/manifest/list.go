@@ -12,13 +12,15 @@ import (
 	"syscall"
 
 	"github.com/weirnet/weir/pkg/policy/k8s"
-	"github.com/weirnet/weir/pkg/source/lastgood"
 	"github.com/weirnet/weir/pkg/util/atomicfile"
 )
 
 // EmptyMark is the name of an empty file. In a folder without YAML it means that the
 // folder is empty on purpose.
 const EmptyMark = ".weir-empty"
+
+// MaxOfflineBytes is the longest text that the commands without an agent read.
+const MaxOfflineBytes = 256 << 20
 
 // labMark is a file that lists outside hosts for weir lab. A subfolder named lab that
 // holds it is not searched for objects.
@@ -36,12 +38,15 @@ var renderers = []struct{ file, command string }{
 
 // Listing is the content of a folder.
 type Listing struct {
-	Files   []string                     // to be read, in the order of their names
-	Dirs    map[string]lastgood.Identity // the folder and those below it that are read
-	Recipes []Recipe                     // folders below that are not read
-	Failed  map[string]error             // folders below that cannot be read
-	Empty   bool                         // EmptyMark is there
+	Files   []string            // to be read, in the order of their names
+	Dirs    map[string]Identity // the folder and those below it that are read
+	Recipes []Recipe            // folders below that are not read
+	Failed  map[string]error    // folders below that cannot be read
+	Empty   bool                // EmptyMark is there
 }
+
+// Identity distinguishes a folder from another one with the same name.
+type Identity struct{ Device, Inode uint64 }
 
 // Recipe is a folder from which a program makes objects.
 type Recipe struct{ Dir, Command string }
@@ -51,8 +56,8 @@ func (r Recipe) String() string {
 	return fmt.Sprintf("is not read, because its objects must be rendered first; write them into a file of the source folder with: %s > FILE.yaml; to check them: %s | weir policy validate -", r.Command, r.Command)
 }
 
-// unrendered fails if a folder is itself a recipe.
-func unrendered(dir string) error {
+// Unrendered fails if a folder is itself a recipe.
+func Unrendered(dir string) error {
 	for _, r := range renderers {
 		if _, err := os.Stat(filepath.Join(dir, r.file)); err == nil {
 			return fmt.Errorf("%s holds a %s, so its objects must be rendered first; give - instead of the folder, as in: %s | weir policy validate -", dir, r.file, fmt.Sprintf(r.command, dir))
@@ -61,28 +66,10 @@ func unrendered(dir string) error {
 	return nil
 }
 
-// Files returns the files of a folder and its subfolders that are read. It fails if there
-// is none, because that is usually a mistake.
-func Files(dir string) ([]string, error) {
-	l, err := Look(dir)
-	for _, failed := range l.Failed {
-		err = errors.Join(err, failed)
-	}
-	switch {
-	case err != nil:
-		return nil, fmt.Errorf("reading policies and pods: %w", err)
-	case len(l.Files) > 0:
-		return l.Files, nil
-	case len(l.Recipes) > 0:
-		return nil, fmt.Errorf("%s holds no YAML with objects: %s %s", dir, l.Recipes[0].Dir, l.Recipes[0])
-	}
-	return nil, fmt.Errorf("%s and its subfolders hold no YAML files (hidden folders and links to folders are not read); give the folder that holds the policies", dir)
-}
-
 // Look lists the files that the agent, and the commands without an agent, read in a
 // folder. It includes subfolders, except hidden ones, links to folders, and recipes.
 func Look(dir string) (Listing, error) {
-	l := Listing{Dirs: map[string]lastgood.Identity{}, Failed: map[string]error{}}
+	l := Listing{Dirs: map[string]Identity{}, Failed: map[string]error{}}
 	err := l.look(dir, 0)
 	if err == nil {
 		info, failed := os.Lstat(filepath.Join(dir, EmptyMark))
@@ -147,15 +134,15 @@ func linkToFolder(path string, e fs.DirEntry) bool {
 }
 
 // identify returns the identity of a folder. It fails for anything else.
-func identify(dir string) (lastgood.Identity, error) {
+func identify(dir string) (Identity, error) {
 	info, err := atomicfile.Stat(dir)
 	if err != nil {
-		return lastgood.Identity{}, &os.PathError{Op: "open", Path: dir, Err: errors.Unwrap(err)}
+		return Identity{}, &os.PathError{Op: "open", Path: dir, Err: errors.Unwrap(err)}
 	}
 	if !info.IsDir() {
-		return lastgood.Identity{}, &os.PathError{Op: "open", Path: dir, Err: errors.New("is not a folder; give the folder that holds the YAML")}
+		return Identity{}, &os.PathError{Op: "open", Path: dir, Err: errors.New("is not a folder; give the folder that holds the YAML")}
 	}
-	return lastgood.Identity{Device: info.Device, Inode: info.Inode}, nil
+	return Identity{Device: info.Device, Inode: info.Inode}, nil
 }
 
 // ReadFile reads a file of objects. It refuses pipes and devices: reading them may never
@@ -172,9 +159,9 @@ func ReadFile(name string) ([]byte, error) {
 	return text, err
 }
 
-// readWritten does the same as ReadFile, and also reports whether somebody has the file
+// ReadWritten does the same as ReadFile, and also reports whether somebody has the file
 // open for writing. While it reads, nobody can open the file for writing.
-func readWritten(name string) (text []byte, writing bool, err error) {
+func ReadWritten(name string) (text []byte, writing bool, err error) {
 	return readFile(name, k8s.MaxBytes, atomicfile.BeingWritten)
 }
 

@@ -67,9 +67,9 @@ func Outside(path string) ([]OutsideHost, error) {
 }
 
 // OutsideAddrs returns the addresses of a host in lab/outside.yaml of the folders; none if
-// no host has the name. No policy depends on these files, so they are read at each call.
-func (s *Source) OutsideAddrs(name string) ([]netip.Addr, error) {
-	for _, dir := range s.cfg.Dirs {
+// no host has the name.
+func OutsideAddrs(dirs []string, name string) ([]netip.Addr, error) {
+	for _, dir := range dirs {
 		hosts, err := Outside(filepath.Join(dir, "lab", labMark))
 		if err != nil {
 			return nil, err

@@ -7,7 +7,7 @@
 //
 // # Neighbours
 //
-// pkg/source/filesource decodes files strictly and then calls the converters. pkg/k8s gives its objects to a Sink.
+// pkg/source/manifest decodes files strictly and then calls the converters. pkg/k8s gives its objects to a Sink.
 //
 // # Rules
 //

@@ -19,14 +19,16 @@ import (
 	"github.com/weirnet/weir/pkg/workload"
 )
 
-// Options say how objects are read. filesource.Options describes them.
+// Options say how objects are read.
 type Options struct {
-	ClusterName, NodeName   string
-	IngressPods             string
-	Labels                  *labels.Filter
-	NoRouting, ExternalLast bool
-	Tunnels                 bool // read TunnelAnnotations
-	EgressGateway           bool
+	ClusterName   string         // cluster name of the pods that policies select
+	Labels        *labels.Filter // the agent's filter; nil: all labels are identity-relevant
+	NodeName      string         // the Node object of this name is the local node
+	NoRouting     bool           // no route depends on the pod prefixes of nodes, so a wrong one is only a warning
+	ExternalLast  bool           // a node's ExternalIPs come last, because a tunnel needs an address that a device has
+	Tunnels       bool           // Calico's tunnel addresses count for their nodes; its annotations stay when Weir replaces it
+	IngressPods   string         // see k8s.Options
+	EgressGateway bool           // CiliumEgressGatewayPolicies are read; otherwise they are skipped with a warning
 }
 
 // Object is one definition of an object. It is not changed once it has been passed on.

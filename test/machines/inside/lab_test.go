@@ -19,7 +19,6 @@ import (
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/offline/folder"
 	"github.com/weirnet/weir/pkg/api/client"
-	"github.com/weirnet/weir/pkg/source/filesource"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/test/box"
 )
@@ -77,7 +76,7 @@ func startShop(t *testing.T) *shop {
 }
 
 func shopPods(t *testing.T) (pods []lab.Pod) {
-	objects, _, err := filesource.Load([]string{shopDir}, filesource.Options{ClusterName: "default"})
+	objects, _, err := folder.Load([]string{shopDir}, folder.Options{ClusterName: "default"})
 	require.NoError(t, err)
 	nodes := map[string]string{"api": "n1", "scanner": "n1", "frontend": "n2", "db": "n2", "console": "n2"}
 	for _, key := range objects.PodOrder {
