@@ -318,7 +318,7 @@ func (r *reflection) replace(l listing) {
 		if _, listed := l.objects[key]; listed {
 			continue
 		}
-		if r.isPolicy() { // pkg/source/filesource has its text
+		if r.isPolicy() { // pkg/source/ingest has its text
 			text = source.Held
 		}
 		if until, held := r.Missing[key]; held {

@@ -4,7 +4,7 @@
 // # What
 //
 // The state of a folder and of its files, and the problems that a person must correct.
-// Kind carries the objects of an API server from pkg/k8s to pkg/source/filesource.
+// Kind carries the objects of an API server from pkg/k8s to pkg/source/ingest.
 //
 // # Neighbours
 //

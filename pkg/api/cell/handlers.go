@@ -49,6 +49,7 @@ import (
 	"github.com/weirnet/weir/pkg/service/loadbalancer"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/source/ingest"
 	"github.com/weirnet/weir/pkg/util/settings"
 	"github.com/weirnet/weir/pkg/util/startup"
 	"github.com/weirnet/weir/pkg/version"
@@ -75,6 +76,7 @@ type asked struct {
 	Names       *fqdn.Manager
 	Leases      *ipam.PodLeases
 	Source      *filesource.Source
+	Pipeline    *ingest.Pipeline
 	Endpoints   *endpointmanager.Manager
 	Attachments *creator.Attachments
 	Balancer    *service.Balancer
@@ -99,7 +101,7 @@ type asked struct {
 
 func (c Config) newExplainer(m asked) why.Explainer {
 	pods := why.Pods{Tables: m.Tables, Node: c.NodeName, Own: m.Node.Addresses}
-	x := why.Explainer{Policies: m.Policies, Endpoints: m.Endpoints, Addresses: m.Addresses, Names: m.Names, Pods: pods, Sources: m.Source, Host: m.Host, Encryption: m.Encryption.Between, NamesFull: m.namesFull, LookedUp: m.Parser.LookedUp}
+	x := why.Explainer{Policies: m.Policies, Endpoints: m.Endpoints, Addresses: m.Addresses, Names: m.Names, Pods: pods, Sources: sources{m.Source, m.Pipeline}, Host: m.Host, Encryption: m.Encryption.Between, NamesFull: m.namesFull, LookedUp: m.Parser.LookedUp}
 	x.WatchedNames = m.Parser.NamesOf
 	if m.Gateways != nil {
 		x.Gateways = m.Gateways
@@ -156,7 +158,7 @@ func (c Config) newHandlers(m asked, explainer why.Explainer, denials *opendenia
 			Identities: api.Identities{Cache: m.Identities},
 			Policies:   &api.Policies{Repository: m.Policies, Endpoints: m.Endpoints, IPCache: m.Addresses},
 			Editor:     editor{m.Source, m.Endpoints},
-			Keeper:     sources{m.Source},
+			Keeper:     sources{m.Source, m.Pipeline},
 			IPs:        api.Addresses{IPCache: m.Addresses, Identities: m.Identities},
 			Services:   m.Balancer.List,
 			Withheld:   m.Announcer.Explainer(),
@@ -297,8 +299,11 @@ func (e events) HasEndpoint(ref id.Ref) bool {
 	return !errors.Is(err, endpointmanager.ErrNotFound) // a reference to several endpoints counts too
 }
 
-// sources are the folders that objects are read from (pkg/api sourceKeeper).
-type sources struct{ *filesource.Source }
+// sources are the folders that objects are read from (pkg/api sourceKeeper), and the objects in force (why.Sources).
+type sources struct {
+	*filesource.Source
+	*ingest.Pipeline
+}
 
 // Accept takes the present content of a held folder as intended.
 func (s sources) Accept(folder string) (source.Folder, error) {

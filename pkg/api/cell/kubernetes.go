@@ -17,7 +17,7 @@ const podWait = 5 * time.Second
 // awaitPod lets a pod of a kubelet wait for its object, so that its labels and annotations
 // count from the first packet, and for the policies that came before it. Other runtimes give no UID.
 func (m asked) awaitPod(ctx context.Context, pod gen.PodRef) error {
-	if !m.Source.HasMirror() || pod.UID == "" {
+	if !m.Pipeline.HasMirror() || pod.UID == "" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, podWait)
@@ -34,7 +34,7 @@ func (m asked) awaitPod(ctx context.Context, pod gen.PodRef) error {
 				"the API server has not sent Pod %s/%s with UID %s, so its labels are not known", pod.Namespace, pod.Name, pod.UID)
 		}
 	}
-	if err := m.Source.AwaitPolicies(ctx); err != nil {
+	if err := m.Pipeline.AwaitPolicies(ctx); err != nil {
 		return v1.Errorf(v1.CodeNotReady, "weir status shows what the change waits for", "pod %s/%s waits: %v", pod.Namespace, pod.Name, err)
 	}
 	return nil

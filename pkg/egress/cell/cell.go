@@ -19,7 +19,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/service/announce"
-	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/source/ingest"
 	"github.com/weirnet/weir/pkg/util/startup"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
@@ -79,7 +79,7 @@ type needed struct {
 	Cluster   *cluster.Cluster
 	Follower  *router.Follower
 	Policies  *repository.Repository
-	Source    *filesource.Source
+	Pipeline  *ingest.Pipeline
 	Endpoints *lateEndpoints
 }
 
@@ -94,7 +94,7 @@ func (c Config) newRouter(m needed) *router.Router {
 		Policies:  m.Policies.Policies,
 		Endpoints: func() []*endpoint.Row { return m.Endpoints.manager.Rows() },
 		Lost: func(pod labels.LabelArray) bool {
-			_, lost := m.Source.Lost(pod)
+			_, lost := m.Pipeline.Lost(pod)
 			return lost
 		},
 	})

@@ -29,7 +29,7 @@ import (
 	"github.com/weirnet/weir/pkg/node"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/sharing"
-	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/source/ingest"
 	"github.com/weirnet/weir/pkg/util/startup"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
@@ -59,7 +59,7 @@ func (c Config) Module() startup.Module {
 		Provide: []any{
 			c.newSurvey, c.newMetadata, c.newQueue, c.newPurger, c.newBuilder, c.newManager, newCreator, newAttachments, newCounters, newBefore, c.newMover,
 		},
-		Invoke: []any{tellManager, hearManager, c.addRepairs, func(s *filesource.Source, m *relabel.Mover) { s.SetIdentities(m) }},
+		Invoke: []any{tellManager, hearManager, c.addRepairs, func(p *ingest.Pipeline, m *relabel.Mover) { p.SetIdentities(m) }},
 		Steps: []startup.Step{
 			startup.Do(startup.Endpoints, c.restore, startup.Sources, startup.Names, startup.Ports, startup.Datapath),
 			startup.Do(startup.Builds, func(_ context.Context, r *regenerator.Regenerator) error { r.Start(); return nil }, startup.Frontends),
@@ -107,8 +107,8 @@ func (c Config) move(ctx context.Context, m moved) error {
 }
 
 // newMetadata tells what a pod's object says of its endpoint.
-func (c Config) newMetadata(rows *tables.Tables, source *filesource.Source, log *slog.Logger) *metadata.Resolver {
-	return metadata.New(log, rows, c.Labels, c.Cluster).InNamespace(c.Namespace).Admit(admission(source))
+func (c Config) newMetadata(rows *tables.Tables, pipeline *ingest.Pipeline, log *slog.Logger) *metadata.Resolver {
+	return metadata.New(log, rows, c.Labels, c.Cluster).InNamespace(c.Namespace).Admit(admission(pipeline))
 }
 
 type mover struct {
@@ -142,7 +142,7 @@ type builder struct {
 	Log      *slog.Logger
 	Queue    *endpoint.BuildQueue
 	Policies *repository.Repository
-	Source   *filesource.Source
+	Pipeline *ingest.Pipeline
 	Maps     *pinned.Maps
 	Datapath *orchestrator.Orchestrator
 	Proxy    endpoint.Redirector
@@ -160,7 +160,7 @@ func (c Config) newPurger(maps *pinned.Maps) *regenerator.Purger {
 func (c Config) newBuilder(m builder) *regenerator.Regenerator {
 	cfg := regenerator.Config{
 		Logger: m.Log, Queue: m.Queue, Redirects: m.Proxy, Names: m.Names,
-		Policy: resolver{m.Policies, m.Source}, Slots: m.Maps.Slots, Words: m.Maps.Config, Endpoints: m.Maps.LXC,
+		Policy: resolver{m.Policies, m.Pipeline}, Slots: m.Maps.Slots, Words: m.Maps.Config, Endpoints: m.Maps.LXC,
 		Datapath: regenerator.Datapath{Orchestrator: m.Datapath}, Addresses: m.IPCache, Connector: m.Owner,
 		Conntrack: m.Purger,
 	}

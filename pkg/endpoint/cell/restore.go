@@ -27,6 +27,7 @@ import (
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/source/ingest"
 )
 
 const restoreWait = 30 * time.Second // longest wait for restored endpoints before the agent reports that it is ready
@@ -96,12 +97,13 @@ type waited struct {
 	Addresses *ipcache.IPCache
 	Before    *before
 	Source    *filesource.Source
+	Pipeline  *ingest.Pipeline
 }
 
 // catchUp applies the changes that the first scan held back. They need the order of a running
 // agent, so the restored endpoints are built first.
 func catchUp(ctx context.Context, m waited) error {
-	if m.Source.HoldsBack() {
+	if m.Pipeline.HoldsBack() {
 		limit, cancel := context.WithTimeout(ctx, restoreWait)
 		defer cancel()
 		_ = m.Endpoints.WaitRestored(limit, m.Before.endpoints) // wait reports it

@@ -23,14 +23,14 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/repository"
-	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/source/ingest"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/util/startup"
 )
 
 // tellManager tells the endpoints of changes that concern them.
-func tellManager(m *endpointmanager.Manager, source *filesource.Source, repo *repository.Repository, ips *ipcache.IPCache, leases *ipam.PodLeases, maps *pinned.Maps) {
-	source.Observe(m)
+func tellManager(m *endpointmanager.Manager, pipeline *ingest.Pipeline, repo *repository.Repository, ips *ipcache.IPCache, leases *ipam.PodLeases, maps *pinned.Maps) {
+	pipeline.Observe(m)
 	repo.Observe(m)
 	repo.Follow(repository.Progress{Enforced: m.WaitForPolicyRevision, Placed: func(ctx context.Context) error {
 		if err := awaitAddresses(ctx, ips); err != nil {
@@ -134,15 +134,15 @@ func limitBandwidth(m limits, log *slog.Logger) func(endpointmanager.Event) {
 // admission refuses a new pod if a lost object may select it: one that was in force and
 // can be read nowhere or was never good. It also refuses a pod of a kubelet whose
 // labels are not known.
-func admission(s *filesource.Source) func(endpoint.Pod, labels.LabelArray) error {
+func admission(pipeline *ingest.Pipeline) func(endpoint.Pod, labels.LabelArray) error {
 	return func(pod endpoint.Pod, ls labels.LabelArray) error {
-		if s.HasMirror() && pod.UID != "" && ls.Equal(labels.NewLabelArray(labels.Reserved(labels.NameInit))) {
+		if pipeline.HasMirror() && pod.UID != "" && ls.Equal(labels.NewLabelArray(labels.Reserved(labels.NameInit))) {
 			return v1.Errorf(v1.CodeNotReady, "weir status shows whether the API server can be read", "pod %s is refused at %s: its labels are not known", pod, regeneration.StationMetadata)
 		}
-		if err := s.Blocker(ls); err != nil {
+		if err := pipeline.Blocker(ls); err != nil {
 			return v1.Errorf(v1.CodeNotReady, "weir status shows what to do", "pod %s is refused at %s: %v", pod, regeneration.StationAPIAccept, err)
 		}
-		lost, is := s.Lost(ls)
+		lost, is := pipeline.Lost(ls)
 		if !is {
 			return nil
 		}
@@ -152,8 +152,8 @@ func admission(s *filesource.Source) func(endpoint.Pod, labels.LabelArray) error
 
 // resolver adapts the repository to the interface of the regenerator.
 type resolver struct {
-	repo   *repository.Repository
-	source *filesource.Source
+	repo     *repository.Repository
+	pipeline *ingest.Pipeline
 }
 
 // Resolve returns the entries of an endpoint's policy. Before that it makes sure that the
@@ -164,7 +164,7 @@ func (r resolver) Resolve(_ context.Context, row *endpoint.Row) (regenerator.Res
 		pods[a] = policy.Pod{Identity: row.Identity, NamedPorts: row.NamedPorts}
 	}
 	r.repo.AddPods(pods)
-	if lost, is := r.source.Lost(row.Labels); is {
+	if lost, is := r.pipeline.Lost(row.Labels); is {
 		return regenerator.Resolved{Keep: lost.String(), Revision: r.repo.Revision()}, nil
 	}
 	answer, err := r.repo.Resolve(row.Subject())

@@ -8,7 +8,7 @@
 //
 // # Neighbours
 //
-// filesource says which keys it needs, and holds a policy back until they count.
+// pkg/source/ingest says which keys it needs, and holds a policy back until they count.
 // endpoint/metadata and node apply the filter.
 //
 // # Rules

@@ -17,7 +17,7 @@ import (
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/repository"
-	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/source/ingest"
 	"github.com/weirnet/weir/pkg/util/startup"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
@@ -54,11 +54,11 @@ type needed struct {
 	Policies  *repository.Repository
 	Tables    *tables.Tables
 	Addresses *ipcache.IPCache
-	Source    *filesource.Source
+	Pipeline  *ingest.Pipeline
 }
 
 func (m needed) lost(node labels.LabelArray) error {
-	if lost, is := m.Source.Lost(node); is {
+	if lost, is := m.Pipeline.Lost(node); is {
 		return errors.New(lost.String())
 	}
 	return nil

@@ -34,7 +34,7 @@ import (
 	"github.com/weirnet/weir/pkg/node/routerpod"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/service/standin/follower"
-	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/source/ingest"
 	"github.com/weirnet/weir/pkg/util/startup"
 	"github.com/weirnet/weir/pkg/workload"
 	"github.com/weirnet/weir/pkg/workload/tables"
@@ -150,8 +150,8 @@ func startBypass(_ context.Context, m bypass) error {
 	return nil
 }
 
-func (c Config) newCluster(rows *tables.Tables, ips *ipcache.IPCache, source *filesource.Source, maps *pinned.Maps, l *loader.Loader, e *encryption.Manager) *cluster.Cluster {
-	nodes := cluster.New(c.Routing, rows, ips, source.Complete)
+func (c Config) newCluster(rows *tables.Tables, ips *ipcache.IPCache, pipeline *ingest.Pipeline, maps *pinned.Maps, l *loader.Loader, e *encryption.Manager) *cluster.Cluster {
+	nodes := cluster.New(c.Routing, rows, ips, pipeline.Complete)
 	nodes.UseOverlay(cluster.Overlay{Peers: maps.Tunnels, Encryption: e, Programs: func(ctx context.Context) (from, to attach.Uplink, err error) {
 		programs, err := l.Shared(ctx, loader.Overlay)
 		return programs[loader.HookFromOverlay], programs[loader.HookToOverlay], err
@@ -169,13 +169,13 @@ func newPorts(rows *tables.Tables, ips *ipcache.IPCache, ids *cache.Cache, repo 
 	return node.NewPorts(node.PortsConfig{Tables: rows, Addresses: ips, Identities: ids, Policies: repo, IsNew: isNew})
 }
 
-func (c Config) newLeases(rows *tables.Tables, source *filesource.Source, log *slog.Logger) (*ipam.PodLeases, error) {
+func (c Config) newLeases(rows *tables.Tables, pipeline *ingest.Pipeline, log *slog.Logger) (*ipam.PodLeases, error) {
 	l, err := ipam.NewPodLeases(ipam.Config{
 		Logger: log, StateDir: c.StateDir, DataDir: c.DataDir, BootID: c.Boot, Expiration: c.LeaseExpiry,
 		Pools: map[string]ipam.PoolConfig{ipam.DefaultPool: {V4: c.IPv4.Prefix, V6: c.IPv6.Prefix, Gateway4: c.IPv4.Gateway, Gateway6: c.IPv6.Gateway}},
 	}, rows)
 	if err == nil {
-		l.Tenants = source.HasMirror()
+		l.Tenants = pipeline.HasMirror()
 	}
 	return l, err
 }

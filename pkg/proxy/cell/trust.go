@@ -15,7 +15,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/repository"
 	"github.com/weirnet/weir/pkg/proxy"
 	"github.com/weirnet/weir/pkg/proxy/wire"
-	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/source/ingest"
 )
 
 func (c Config) newJudge(policies *repository.Repository, addresses *ipcache.IPCache) *proxy.TrustJudge {
@@ -38,7 +38,7 @@ type trustNeeds struct {
 	Proxy     *proxy.Manager
 	Endpoints *endpointmanager.Manager
 	Policies  *repository.Repository
-	Source    *filesource.Source
+	Pipeline  *ingest.Pipeline
 }
 
 // startJudge has the DNS servers judged again whenever a pod gets another policy or goes.
@@ -78,7 +78,7 @@ func (m trustNeeds) pods() (pods []proxy.TrustPod) {
 
 // policyOf returns the resolved policy of an endpoint, or nil if the kernel keeps one that the agent does not know.
 func (m trustNeeds) policyOf(row *endpoint.Row) *policy.SelectorPolicy {
-	if _, lost := m.Source.Lost(row.Labels); lost {
+	if _, lost := m.Pipeline.Lost(row.Labels); lost {
 		return nil
 	}
 	resolved, _ := m.Policies.Resolve(row.Subject()) // the endpoint's build reports the error

@@ -53,7 +53,7 @@ type Config struct {
 func (c Config) Module() startup.Module {
 	m := startup.Module{
 		ID: "source", Does: "policies and pods from folders and from the API",
-		Provide: []any{c.newTables, c.newMirror, c.newSource, c.newPeers},
+		Provide: []any{c.newTables, c.newMirror, c.newPipeline, c.newSource, c.newPeers},
 		Steps: []startup.Step{
 			startup.Await(stepMirror, awaitMirror, startup.API),
 			startup.Await(stepPeers, awaitPeers, stepMirror),
@@ -79,16 +79,20 @@ func (c Config) newTables(lc cell.Lifecycle) (*tables.Tables, error) {
 	return tables.New(db, c.Leased)
 }
 
-func (c Config) newSource(rows *tables.Tables, repo *repository.Repository, mirror *k8s.Mirror, warnings *health.Registry, log *slog.Logger) *filesource.Source {
-	cfg := filesource.Config{
-		Options: c.Options, Dirs: c.Dirs, DataDir: c.DataDir, StateDir: c.StateDir, Boot: c.Boot,
-		Tables: rows, Policies: &repository.Expiring{Repository: repo, Warnings: warnings}, Warnings: warnings, Logger: log, Changed: tellTrail(log),
-		HostPolicyRefusal: c.HostPolicyRefusal, Drains: true, Limits: c.Limits, PodPrefixes: slices.Concat(c.Leased, c.ClusterPods),
+func (c Config) newPipeline(rows *tables.Tables, repo *repository.Repository, mirror *k8s.Mirror, warnings *health.Registry, log *slog.Logger) *ingest.Pipeline {
+	cfg := ingest.Config{
+		Options: c.Options, StateDir: c.StateDir, Boot: c.Boot,
+		Tables: rows, Repository: &repository.Expiring{Repository: repo, Warnings: warnings}, Logger: log, Trail: tellTrail(log),
+		Drains: true, Limits: c.Limits, PodPrefixes: slices.Concat(c.Leased, c.ClusterPods),
 	}
 	if mirror != nil {
 		cfg.Mirror = mirror
 	}
-	return filesource.New(cfg)
+	return ingest.New(cfg)
+}
+
+func (c Config) newSource(pipeline *ingest.Pipeline, warnings *health.Registry, log *slog.Logger) *filesource.Source {
+	return filesource.New(filesource.Config{Dirs: c.Dirs, DataDir: c.DataDir, Warnings: warnings, Logger: log, HostPolicyRefusal: c.HostPolicyRefusal}, pipeline)
 }
 
 type read struct {

@@ -2,13 +2,13 @@
 //
 // # What
 //
-// The module "source": the tables of pods, namespaces and nodes, and the reader of folders
-// that fills them and the repository. With an API server, also its mirror (pkg/k8s).
+// The module "source": the tables of pods, namespaces and nodes, the pipeline that fills them and
+// the repository, and the watcher of folders. With an API server, also its mirror (pkg/k8s).
 //
 // # Neighbours
 //
-// Endpoints learn of changes through filesource.Endpoints; the API changes policies
-// through it.
+// Endpoints learn of changes through ingest.Endpoints; the API changes policies
+// through filesource.Source.
 //
 // # Rules
 //

@@ -11,17 +11,17 @@ import (
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
-	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/source/ingest"
 )
 
 type draining struct {
 	cell.In
-	Source *filesource.Source
-	Maps   *pinned.Maps
+	Pipeline *ingest.Pipeline
+	Maps     *pinned.Maps
 }
 
 func runDrains(ctx context.Context, m draining) error {
-	m.Source.RunDrains(ctx, m.oldestConnections)
+	m.Pipeline.RunDrains(ctx, m.oldestConnections)
 	return nil
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/repository"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source/filesource"
+	"github.com/weirnet/weir/pkg/source/ingest"
 	"github.com/weirnet/weir/pkg/util/startup"
 	"github.com/weirnet/weir/pkg/util/wait"
 	"github.com/weirnet/weir/pkg/workload/tables"
@@ -43,9 +44,10 @@ func (c Config) newMirror(warnings *health.Registry, log *slog.Logger) *k8s.Mirr
 
 type mirrored struct {
 	cell.In
-	Start  *startup.Start
-	Mirror *k8s.Mirror
-	Source *filesource.Source
+	Start    *startup.Start
+	Mirror   *k8s.Mirror
+	Source   *filesource.Source
+	Pipeline *ingest.Pipeline
 }
 
 // awaitMirror ends the first half of the start. The kernel goes on with the state of the last
@@ -60,7 +62,7 @@ func awaitMirror(ctx context.Context, m mirrored) error {
 	}
 	m.Start.Go("following the API server", func(ctx context.Context) error {
 		m.Mirror.Run(ctx)
-		m.Source.SaveSnapshot(m.Mirror.StoredRecord())
+		m.Pipeline.SaveSnapshot(m.Mirror.StoredRecord())
 		return nil
 	})
 
@@ -74,7 +76,7 @@ func awaitMirror(ctx context.Context, m mirrored) error {
 		}
 
 		if m.Mirror.IsAway() {
-			if m.Source.RestoreSnapshot(m.Mirror.StoredRecord()) {
+			if m.Pipeline.RestoreSnapshot(m.Mirror.StoredRecord()) {
 				return nil
 			}
 			check = nil
@@ -86,7 +88,7 @@ func awaitMirror(ctx context.Context, m mirrored) error {
 func saveWhileAway(ctx context.Context, m mirrored) error {
 	if m.Mirror.IsAway() {
 		began := time.Now()
-		m.Source.SaveSnapshot(m.Mirror.StoredRecord())
+		m.Pipeline.SaveSnapshot(m.Mirror.StoredRecord())
 		wait.Sleep(ctx, 50*time.Since(began)) // changes wait for each save, and a server that comes and goes sends some
 	}
 	return nil
@@ -114,7 +116,7 @@ func (c Config) guardPrefixes(ctx context.Context, rows *tables.Tables) error {
 
 type announced struct {
 	cell.In
-	Source    *filesource.Source
+	Pipeline  *ingest.Pipeline
 	Policies  *repository.Repository
 	Addresses *ipcache.IPCache
 	Endpoints *endpointmanager.Manager
@@ -130,7 +132,7 @@ func (c Config) announce(ctx context.Context, m announced) error {
 	return c.Kubernetes.Announce(ctx, c.NodeName, c.Pool, c.PodPrefixes, func() map[string]string {
 		for range 2 { // the second round spares a quick change one period
 			if kernel.Realized() >= revision {
-				enforced, next = next, m.Source.Versions()
+				enforced, next = next, m.Pipeline.Versions()
 				revision = kernel.Revision()
 			}
 		}
@@ -144,7 +146,7 @@ func (c Config) announce(ctx context.Context, m announced) error {
 			all[v1alpha1.HostPolicies] = version
 		}
 		if len(all) > 0 { // a report without any version would withdraw all policies
-			maps.Copy(all, m.Source.ClosedPolicies())
+			maps.Copy(all, m.Pipeline.ClosedPolicies())
 		}
 		return all
 	}, m.Warnings)

@@ -157,7 +157,7 @@ func TestN55ANodeWithoutAddressesContradictsNoPod(t *testing.T) {
 func TestOnlyATunnelChangesTheOrderOfANodesAddresses(t *testing.T) {
 	for last, want := range map[bool]string{false: "[203.0.113.1 192.0.2.1]", true: "[192.0.2.1 203.0.113.1]"} {
 		s, _, rows, dir := newSource(t)
-		s.cfg.ExternalLast = last
+		s.pipeline.Options.ExternalLast = last
 		put(t, dir, "n.yaml", "{apiVersion: v1, kind: Node, metadata: {name: n1}, status: {addresses: [{type: ExternalIP, address: 203.0.113.1}, {type: InternalIP, address: 192.0.2.1}]}}")
 		scan(t, s)
 		n, ok := rows.LocalNode(rows.DB.ReadTxn())

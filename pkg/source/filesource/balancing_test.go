@@ -14,10 +14,10 @@ import (
 func serviceRow(t *testing.T, spec, more string) *workload.Service {
 	s, _, _, dir := newSource(t)
 	put(t, dir, "all.yaml", "apiVersion: v1\nkind: Service\nmetadata: {name: s, namespace: x}\nspec: {"+spec+"}\n"+more)
-	require.False(t, s.Complete())
+	require.False(t, s.pipeline.Complete())
 	scan(t, s)
-	require.True(t, s.Complete())
-	rows := statedb.Collect(s.cfg.Tables.Services.All(s.cfg.Tables.DB.ReadTxn()))
+	require.True(t, s.pipeline.Complete())
+	rows := statedb.Collect(s.pipeline.Tables.Services.All(s.pipeline.Tables.DB.ReadTxn()))
 	require.Len(t, rows, 1, s.Problems())
 	return rows[0]
 }
@@ -81,7 +81,7 @@ endpoints: [{addresses: [10.0.0.1]}]
 		s, _, _, dir := newSource(t)
 		rows := func() []*workload.Service {
 			later(t, s)
-			return statedb.Collect(s.cfg.Tables.Services.All(s.cfg.Tables.DB.ReadTxn()))
+			return statedb.Collect(s.pipeline.Tables.Services.All(s.pipeline.Tables.DB.ReadTxn()))
 		}
 		put(t, dir, "pod.yaml", podA)
 		put(t, dir, "a.yaml", good)

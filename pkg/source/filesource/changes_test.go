@@ -24,7 +24,7 @@ func TestN52ChangesAreListedByFile(t *testing.T) {
 	put(t, dir, "q.yaml", policy("stays"))
 	scan(t, s)
 	got := map[string]ingest.Change{}
-	s.cfg.Changed = func(c ingest.Change) {
+	s.pipeline.Trail = func(c ingest.Change) {
 		file := strings.TrimPrefix(c.File, dir+"/")
 		got[file] = ingest.Change{Put: append(got[file].Put, c.Put...), Gone: append(got[file].Gone, c.Gone...)}
 	}
@@ -48,7 +48,7 @@ func TestN52ChangesAreListedByFile(t *testing.T) {
 func TestN52ASourceTellsOfChangedFilesAndNotOfTheAPI(t *testing.T) {
 	s, _, _, dir := newSource(t)
 	var told []ingest.Change
-	s.cfg.Changed = func(c ingest.Change) {
+	s.pipeline.Trail = func(c ingest.Change) {
 		if c.Revision == 0 && !c.Start {
 			t.Errorf("a change has no revision: %+v", c)
 		}

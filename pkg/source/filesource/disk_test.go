@@ -62,7 +62,7 @@ func TestChangesOfTheAPIServerApplyOnAFullDiskButThoseOfFilesWait(t *testing.T) 
 	free()
 	scan(t, s)
 	have(t, "there is room", repo, "file", "second")
-	require.False(t, s.pipeline.Load().NeedsRetry())
+	require.False(t, s.pipeline.NeedsRetry())
 	require.Equal(t, []string{"kubernetes/NetworkPolicy/x/second"}, slices.Collect(maps.Keys(s.store.Index().Sources[source.Kubernetes].Files)))
 }
 
@@ -80,19 +80,19 @@ func TestAStartDoesNotTrustAnOutdatedCache(t *testing.T) {
 	} {
 		m.policies = text
 		s, _, _ = startMirrored(t, m, dir)
-		_, isLost := s.Lost(pod)
+		_, isLost := s.pipeline.Lost(pod)
 		require.True(t, isLost, "the pod must keep its policy, although %s", what)
 	}
 
 	m.policies = policyJSON(`{"podSelector":{"matchLabels":{"app":"present"}},"ingress":[{"form":[]}]}`)
 	s, repo, _ := startMirrored(t, m, dir)
-	require.True(t, s.Complete(), "a closed form needs no stored version")
+	require.True(t, s.pipeline.Complete(), "a closed form needs no stored version")
 	require.True(t, repo.policies["NetworkPolicy/x/deny"][0].Subject.Matches(pod))
 
 	free()
 	scan(t, s)
 	m.policies = map[string]string{"x/deny": source.Held}
 	s, repo, _ = startMirrored(t, m, dir)
-	require.True(t, s.Complete(), "the cache is current again")
+	require.True(t, s.pipeline.Complete(), "the cache is current again")
 	require.True(t, repo.policies["NetworkPolicy/x/deny"][0].Subject.Matches(pod))
 }

@@ -34,13 +34,8 @@
 //   - Skipped objects do not count as objects of their file in the rules above.
 //   - After an upgrade from an agent that did not read subfolders, they do not count until
 //     somebody accepts the source.
-//   - When an object changes that policies refer to, exactly the policies that depend on
-//     it are translated again. A reference to an unknown object is a warning.
 //
 // A scan looks at every file of the folders, but reads and applies only those that have changed.
-//
-// An address in a Pod object is ignored, with a warning, if it belongs to a node
-// or cannot be the address of a single host. The rest of the object counts.
 //
 // A mistake that is otherwise a warning makes its file wrong if it would break a working Service with a cluster IP.
 //

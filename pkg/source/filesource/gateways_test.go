@@ -58,9 +58,9 @@ func (n *gatewayNode) start(enabled bool) {
 	n.source, n.repo, _, _ = newSource(n.t)
 	n.source.cfg.Dirs = []string{n.dir}
 	n.source.cfg.DataDir = n.data
-	n.source.cfg.EgressGateway = enabled
+	n.source.pipeline.Options.EgressGateway = enabled
 	if n.mirror != nil {
-		n.source.cfg.Mirror = n.mirror
+		n.source.pipeline.Mirror = n.mirror
 	}
 	require.NoError(n.t, n.source.Restore())
 	later(n.t, n.source)
@@ -137,7 +137,7 @@ func TestAnEgressPolicyStaysAfterARestartWithoutItsSource(t *testing.T) {
 		require.Len(t, copies, 1)
 		require.NoError(t, os.Truncate(copies[0], 5))
 		n.start(true)
-		_, lost := n.source.Lost(billingPod())
+		_, lost := n.source.pipeline.Lost(billingPod())
 		assert.True(t, lost, "its pods must wait")
 	})
 }
@@ -146,7 +146,7 @@ func TestAnEgressPolicyWithWrongSelectorsStopsNewPods(t *testing.T) {
 	n := newGatewayNode(t, true)
 	n.write(bankJSON("bill*", "198.51.100.80"))
 
-	assert.ErrorContains(t, n.source.Blocker(billingPod()), egress.Kind+" bank may restrict the pod")
+	assert.ErrorContains(t, n.source.pipeline.Blocker(billingPod()), egress.Kind+" bank may restrict the pod")
 }
 
 // Release 0.4.0 fails on an unknown kind among the files of the API server, and takes each
@@ -174,7 +174,7 @@ func TestTurningTheEgressGatewayOff(t *testing.T) {
 		n.start(false)
 
 		assert.Equal(t, "nothing", n.inForce())
-		assert.True(t, n.source.Complete())
+		assert.True(t, n.source.pipeline.Complete())
 		if n.mirror != nil {
 			assert.Len(t, n.source.store.Index().Sources, 2, "the folder and the API server")
 		} else {

@@ -12,7 +12,7 @@ import (
 )
 
 // refuseHostPolicies returns a problem for each host policy of a text that the agent would store without enforcing it.
-// One that is stored with the same rules passes, so that its file can be applied again. The caller holds s.mu.
+// One that is stored with the same rules passes, so that its file can be applied again. The caller holds s.pipeline.
 func (s *Source) refuseHostPolicies(c *manifest.Contents, name string) (problems []source.Problem) {
 	if s.cfg.HostPolicyRefusal == "" {
 		return nil

@@ -77,10 +77,10 @@ func (m *keyedMirror) entries(t *testing.T, o objects.Options) (out []offline.Fi
 
 // startKeyed starts a source that follows a mirror by key. The test calls followEvents instead of Run.
 func startKeyed(t *testing.T, s *Source, m *keyedMirror) {
-	s.cfg.Mirror = m
+	s.pipeline.Mirror = m
 	require.NoError(t, s.Restore())
 	scan(t, s)
-	s.pipeline.Load().GoLive()
+	s.pipeline.GoLive()
 }
 
 // randomObject has few names and addresses, so that objects collide and refer to each other.
@@ -126,8 +126,8 @@ func TestIncrementalResultsEqualTheFullMergeAfterEveryStep(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		s, repo, rows, dir := newSource(t)
 		now, m := time.Now(), &keyedMirror{texts: map[string]string{}}
-		s.now, s.cfg.Labels = func() time.Time { return now }, labels.DefaultFilter()
-		s.cfg.Tunnels = seed%2 == 0
+		s.pipeline.Now, s.pipeline.Options.Labels = func() time.Time { return now }, labels.DefaultFilter()
+		s.pipeline.Options.Tunnels = seed%2 == 0
 		startKeyed(t, s, m)
 		var owners map[string]string
 		for step := range 80 {
@@ -151,8 +151,8 @@ func TestIncrementalResultsEqualTheFullMergeAfterEveryStep(t *testing.T) {
 			for _, e := range s.entries(s.folders, s.api) {
 				all = append(all, offline.File{Path: e.path, Contents: e.contents, Held: e.firm, Leftover: e.rest})
 			}
-			o := offline.Options{ClusterName: s.cfg.ClusterName, NodeName: s.cfg.NodeName, Labels: s.cfg.Labels}
-			want, next, problems := offline.Merge(append(all, m.entries(t, s.cfg.Options)...), owners, o)
+			o := offline.Options{ClusterName: s.pipeline.Options.ClusterName, NodeName: s.pipeline.Options.NodeName, Labels: s.pipeline.Options.Labels}
+			want, next, problems := offline.Merge(append(all, m.entries(t, s.pipeline.Options)...), owners, o)
 			if owners = next; len(want.APIServer) > 0 {
 				want.Nodes = maps.Clone(want.Nodes)
 				want.Nodes[workload.APIServerService] = &workload.Node{Name: workload.APIServerService, Addresses: want.APIServer, APIServer: true}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -40,14 +39,21 @@ func (f *fakeIdentities) note(call string) {
 	}
 }
 
+// filtering returns a source with the default filter of labels, for restarted.
+func filtering(t *testing.T, dir string) *Source {
+	s, _, _, _ := newSource(t)
+	s.cfg.Dirs, s.pipeline.Options = []string{dir}, objects.Options{Labels: labels.DefaultFilter()}
+	return s
+}
+
 func TestFilteredKeysComeBeforeTheirPolicyAndGoAfterIt(t *testing.T) {
 	dir := t.TempDir()
-	s := New(Config{Options: objects.Options{Labels: labels.DefaultFilter()}, Dirs: []string{dir}, DataDir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)})
+	s := filtering(t, dir)
 	var ids *fakeIdentities
 	start := func() {
 		ids = &fakeIdentities{}
 		s, ids.repo = restarted(t, s)
-		s.SetIdentities(ids)
+		s.pipeline.SetIdentities(ids)
 		must(t, s.Scan())
 	}
 	called := func(want ...string) {
@@ -129,16 +135,16 @@ func (f *stuckIdentities) Want(keys []string) func(context.Context) error {
 
 func TestAPolicyThatWaitsForKeysHoldsBackNoOtherChange(t *testing.T) {
 	dir, now, ids := t.TempDir(), time.Now(), &stuckIdentities{free: make(chan struct{})}
-	s, repo := restarted(t, New(Config{Options: objects.Options{Labels: labels.DefaultFilter()}, Dirs: []string{dir}, DataDir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)}))
-	s.SetIdentities(ids)
-	s.now = func() time.Time { return now }
+	s, repo := restarted(t, filtering(t, dir))
+	s.pipeline.SetIdentities(ids)
+	s.pipeline.Now = func() time.Time { return now }
 	scan := func() {
 		t.Helper()
 		for range 2 {
 			must(t, s.Scan())
-			s.mu.Lock()
+			s.pipeline.Lock()
 			now = now.Add(2 * fewerAfter)
-			s.mu.Unlock()
+			s.pipeline.Unlock()
 		}
 	}
 	by := func(name, key string) string { return strings.Replace(policyOf(name), "{app:", "{"+key+":", 1) }
@@ -155,15 +161,19 @@ func TestAPolicyThatWaitsForKeysHoldsBackNoOtherChange(t *testing.T) {
 
 	done := make(chan error, 1)
 	go func() { _, _, _, err := s.Put([]byte(by("slow", "etcd_node")), "slow"); done <- err }()
-	require.Eventually(t, func() bool { s.mu.Lock(); defer s.mu.Unlock(); return slices.Contains(ids.wanted, "etcd_node") }, time.Minute, time.Millisecond)
+	require.Eventually(t, func() bool {
+		s.pipeline.Lock()
+		defer s.pipeline.Unlock()
+		return slices.Contains(ids.wanted, "etcd_node")
+	}, time.Minute, time.Millisecond)
 	must(t, os.Remove(filepath.Join(dir, "other.yaml")))
 	_, _, _, err := s.Put([]byte(policyOf("fast")), "fast")
 	must(t, err)
 	scan()
-	s.mu.Lock()
+	s.pipeline.Lock()
 	have(t, "a request waits too", repo, "deny", "fast", "old")
 	require.Equal(t, []string{"controller-uid", "etcd_node"}, ids.wanted)
-	s.mu.Unlock()
+	s.pipeline.Unlock()
 
 	close(ids.free)
 	must(t, <-done)

@@ -40,7 +40,7 @@ func (m *fakeMirror) Kinds() []source.Kind {
 
 func startMirrored(t *testing.T, m *fakeMirror, dataDir string) (*Source, *fakeRepository, *tables.Tables) {
 	s, repo, rows, _ := newSource(t)
-	s.cfg.Mirror, s.cfg.DataDir = m, dataDir
+	s.pipeline.Mirror, s.cfg.DataDir = m, dataDir
 	s.cfg.Dirs = nil
 	require.NoError(t, s.Restore())
 	scan(t, s)
@@ -90,11 +90,11 @@ func TestAHeldObjectWhoseCopyIsDamagedIsLost(t *testing.T) {
 	require.NoError(t, os.Truncate(copies[0], 5))
 	s, _, _ := startMirrored(t, m, dir)
 	pod := labels.PodLabels(labels.Pod{Namespace: "x", Cluster: "default"})
-	_, lost := s.Lost(pod)
+	_, lost := s.pipeline.Lost(pod)
 	require.True(t, lost)
 	_, err := s.Accept(source.Kubernetes)
 	require.NoError(t, err)
-	_, lost = s.Lost(pod)
+	_, lost = s.pipeline.Lost(pod)
 	require.False(t, lost)
 }
 
@@ -119,7 +119,8 @@ func TestAServiceThatWaitsForKeysHoldsBackNoOtherObject(t *testing.T) {
 	m := &fakeMirror{services: map[string]string{"x/s": fmt.Sprintf(service, "app")}}
 	s, repo, _, _ := newSource(t)
 	ids := &fakeIdentities{repo: repo}
-	s.ids, s.cfg.Labels, s.cfg.Mirror = ids, labels.DefaultFilter(), m
+	s.pipeline.Options.Labels, s.pipeline.Mirror = labels.DefaultFilter(), m
+	s.pipeline.SetIdentities(ids)
 	require.NoError(t, s.Restore())
 	scan(t, s)
 	ids.err = errors.New("no number is free")
@@ -132,7 +133,7 @@ func TestAServiceThatWaitsForKeysHoldsBackNoOtherObject(t *testing.T) {
 	for _, key := range []string{"app", "controller-uid"} {
 		require.NoError(t, s.Scan())
 		require.Contains(t, repo.policies, "NetworkPolicy/x/deny")
-		services, _ := s.Services()
+		services, _ := s.pipeline.Services()
 		require.Contains(t, services["x/s"].Selector, key)
 		ids.err = nil
 	}

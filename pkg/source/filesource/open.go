@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/source/ingest"
 	"github.com/weirnet/weir/pkg/source/lastgood"
 	"github.com/weirnet/weir/pkg/source/manifest"
 	"github.com/weirnet/weir/pkg/util/atomicfile"
@@ -18,12 +19,24 @@ import (
 // directory stored the policies of the API.
 const formerPolicies = "policies"
 
+// Restore reads the stored versions, and subscribes the pipeline to its mirror. Call it before the mirror runs,
+// and call Scan only once the mirror is in sync or the pipeline has restored a snapshot.
+func (s *Source) Restore() error {
+	s.pipeline.Lock()
+	defer s.pipeline.Unlock()
+	err := s.open()
+	if err == nil && s.pipeline.HasMirror() {
+		s.pipeline.Subscribe()
+	}
+	return err
+}
+
 // open reads what was in force when the last agent ended.
 func (s *Source) open() error {
 	if s.store != nil {
 		return nil
 	}
-	store, err := lastgood.Open(lastgood.Config{Dir: s.cfg.DataDir, StateDir: s.cfg.StateDir, Logger: s.cfg.Logger})
+	store, err := lastgood.Open(lastgood.Config{Dir: s.cfg.DataDir, StateDir: s.pipeline.StateDir, Logger: s.cfg.Logger})
 	if err != nil {
 		return err
 	}
@@ -35,7 +48,7 @@ func (s *Source) open() error {
 	}
 	for _, dir := range s.cfg.Dirs {
 		known := cmp.Or(x.Sources[dir], &lastgood.Source{Flat: s.upgrade, Unknown: unknown})
-		s.folders = append(s.folders, s.known(store, dir, known, x.Boot == s.cfg.Boot))
+		s.folders = append(s.folders, s.known(store, dir, known, x.Boot == s.pipeline.Boot))
 	}
 	for id, f := range x.API {
 		s.api[id] = s.readVersions(f, store.APIPath(id), store.APIText)
@@ -47,7 +60,14 @@ func (s *Source) open() error {
 	}
 	s.takeOver(store)
 	s.store = store
-	s.openPipeline(unknown)
+
+	entries := s.entries(s.folders, s.api)
+	for i := range entries { // nothing was looked at yet
+		entries[i].firm = true
+	}
+	stored := ingest.Stored{Store: store, Folders: s.cfg.Dirs, Batch: s.batch(s.folders, s.api, entries), Unknown: unknown}
+	s.inForce = byPath(entries)
+	s.pipeline.Open(stored, s.ask)
 	return nil
 }
 
@@ -73,7 +93,7 @@ func (s *Source) readVersions(x *lastgood.File, path string, read func(lastgood.
 		v := version{Version: known}
 		text, err := read(known)
 		if err == nil {
-			v.contents, err = manifest.Parse(text, path, s.cfg.Options)
+			v.contents, err = manifest.Parse(text, path, s.pipeline.Options)
 		}
 		if v.err = err; err != nil {
 			v.contents = nil
@@ -95,19 +115,19 @@ func (s *Source) readVersions(x *lastgood.File, path string, read func(lastgood.
 
 // formerAgent reports whether an agent that kept no index ran here.
 func (s *Source) formerAgent() bool {
-	if s.cfg.StateDir == "" {
+	if s.pipeline.StateDir == "" {
 		return false
 	}
-	records, _ := filepath.Glob(filepath.Join(s.cfg.StateDir, "endpoints", "*")) // fails for a bad pattern only
-	_, policies := os.Stat(filepath.Join(s.cfg.StateDir, formerPolicies))
-	_, rules := os.Stat(filepath.Join(s.cfg.StateDir, "rules.json"))
+	records, _ := filepath.Glob(filepath.Join(s.pipeline.StateDir, "endpoints", "*")) // fails for a bad pattern only
+	_, policies := os.Stat(filepath.Join(s.pipeline.StateDir, formerPolicies))
+	_, rules := os.Stat(filepath.Join(s.pipeline.StateDir, "rules.json"))
 	return len(records) > 0 || policies == nil || rules == nil
 }
 
 // adopt takes over a policy of the API from its text, unless the policy is known already.
 // It reports whether the text holds only policies.
 func (s *Source) adopt(store *lastgood.Store, text []byte) bool {
-	c, err := manifest.Parse(text, "", s.cfg.Options)
+	c, err := manifest.Parse(text, "", s.pipeline.Options)
 	if err != nil || len(c.Order) != 1 || len(c.Policies) != 1 {
 		return false
 	}
@@ -120,7 +140,7 @@ func (s *Source) adopt(store *lastgood.Store, text []byte) bool {
 		s.cfg.Logger.Error("A policy of the API cannot be stored", "policy", id, "error", err)
 		return false
 	}
-	if c, err = manifest.Parse(text, store.APIPath(id), s.cfg.Options); err != nil {
+	if c, err = manifest.Parse(text, store.APIPath(id), s.pipeline.Options); err != nil {
 		return false
 	}
 	v := newVersion("", c)
@@ -132,10 +152,10 @@ func (s *Source) adopt(store *lastgood.Store, text []byte) bool {
 // takeOver takes over the policies of the API that an older agent stored. A damaged file
 // is set aside; its policy is then known only by the name of the file.
 func (s *Source) takeOver(store *lastgood.Store) {
-	if s.cfg.StateDir == "" {
+	if s.pipeline.StateDir == "" {
 		return
 	}
-	dir := filepath.Join(s.cfg.StateDir, formerPolicies)
+	dir := filepath.Join(s.pipeline.StateDir, formerPolicies)
 	paths, _ := filepath.Glob(filepath.Join(dir, "*.yaml")) // fails for a bad pattern only
 	for _, path := range paths {
 		text, err := manifest.ReadFile(path)
@@ -165,7 +185,7 @@ func (s *Source) dropFormer() {
 		os.Remove(path)
 	}
 	if len(s.former) > 0 {
-		os.Remove(filepath.Join(s.cfg.StateDir, formerPolicies)) // fails while something was set aside in it
+		os.Remove(filepath.Join(s.pipeline.StateDir, formerPolicies)) // fails while something was set aside in it
 	}
 	s.former = nil
 }

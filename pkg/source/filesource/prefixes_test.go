@@ -83,7 +83,7 @@ func TestOnlyTheChangesThatDependOnLateCIDRsWaitForThem(t *testing.T) {
 					repo := &slowRepository{fakeRepository: fake, placed: make(chan struct{})}
 					place := sync.OnceFunc(func() { close(repo.placed) })
 					defer place()
-					s.cfg.Policies = repo
+					s.pipeline.Repository = repo
 					m := &keyedMirror{texts: map[string]string{}}
 					put(t, dir, "stays.yaml", policyOf("stays")) // a folder that loses all its files is held
 					startKeyed(t, s, m)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"time"
 
 	"github.com/weirnet/weir/pkg/policy/k8s"
@@ -34,30 +33,30 @@ func (s *Source) Check(text []byte, name string) ([]*policytypes.Policy, []sourc
 			errs = append(errs, objects.Problem(d, "kind", "is not a kind of policy that Weir supports; only policies can be applied"))
 			continue
 		}
-		if manifest.IsGateway(d) && !s.cfg.EgressGateway {
+		if manifest.IsGateway(d) && !s.pipeline.Options.EgressGateway {
 			errs = append(errs, objects.Problem(d, "kind", manifest.GatewayOff))
 			continue
 		}
-		if err := c.Add(d, s.cfg.Options); err != nil {
+		if err := c.Add(d, s.pipeline.Options); err != nil {
 			errs = append(errs, err)
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, objects.ProblemsOf(err, name)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.pipeline.Lock()
+	defer s.pipeline.Unlock()
 	if problems := s.refuseHostPolicies(c, name); len(problems) > 0 {
 		return nil, problems
 	}
 	references := &k8s.References{}
 	if s.store != nil {
-		references = s.pipeline.Load().References()
+		references = s.pipeline.References()
 	}
 	var out []*policytypes.Policy
 	var warnings []source.Problem
 	for _, id := range c.Order {
-		p, missing := c.Policies[id].Resolve(references, s.cfg.Options)
+		p, missing := c.Policies[id].Resolve(references, s.pipeline.Options)
 		out, warnings = append(out, p.Policies...), append(warnings, missing...)
 	}
 	if len(out) == 0 {
@@ -73,15 +72,15 @@ func (s *Source) Put(text []byte, name string) (policies []*policytypes.Policy, 
 	if wrong := source.Errors(problems); len(wrong) > 0 {
 		return nil, 0, wrong, nil
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.pipeline.Lock()
+	defer s.pipeline.Unlock()
 	if err := s.open(); err != nil {
 		return nil, 0, nil, err
 	}
-	if err := s.pipeline.Load().RetryWhileWaiting(&s.mu, func() error { return s.putText(text, name, policies) }); err != nil {
+	if err := s.pipeline.RetryWhileWaiting(func() error { return s.putText(text, name, policies) }); err != nil {
 		return nil, 0, nil, err
 	}
-	return policies, s.cfg.Policies.Revision(), nil, nil
+	return policies, s.pipeline.Repository.Revision(), nil, nil
 }
 
 // putText makes one attempt to store and apply a checked text with these policies.
@@ -123,7 +122,7 @@ func (s *Source) keepPolicy(api map[string]*file, d k8s.Document) error {
 		return err
 	}
 	id := obj.ID()
-	c, err := manifest.Parse(text, s.store.APIPath(id), s.cfg.Options)
+	c, err := manifest.Parse(text, s.store.APIPath(id), s.pipeline.Options)
 	if err != nil {
 		return err
 	}
@@ -142,23 +141,18 @@ func (s *Source) keepPolicy(api map[string]*file, d k8s.Document) error {
 
 // fileOf returns the file that a policy in force comes from, or "".
 func (s *Source) fileOf(id string) string {
-	ps := s.pipeline.Load().Policy(id)
+	ps := s.pipeline.Policy(id)
 	if len(ps) == 0 {
 		return ""
 	}
 	return ps[0].Resource.File
 }
 
-// isOwn reports whether a file holds a policy of the API.
-func (s *Source) isOwn(file string) bool {
-	return filepath.Dir(file) == filepath.Dir(s.store.APIPath(""))
-}
-
 // Delete removes a policy of the API, even if it cannot be read.
 func (s *Source) Delete(kind, namespace, name string) (policytypes.Resource, uint64, error) {
 	r := policytypes.Resource{Kind: kind, Namespace: namespace, Name: name}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.pipeline.Lock()
+	defer s.pipeline.Unlock()
 	if err := s.open(); err != nil {
 		return r, 0, err
 	}
@@ -169,7 +163,7 @@ func (s *Source) Delete(kind, namespace, name string) (policytypes.Resource, uin
 		}
 		return r, 0, fmt.Errorf("%w: %s; list them with: weir policy list", ErrNotFound, r)
 	}
-	err := s.pipeline.Load().RetryWhileWaiting(&s.mu, func() error {
+	err := s.pipeline.RetryWhileWaiting(func() error {
 		api := maps.Clone(s.api)
 		delete(api, id)
 		return s.scanWith("", api)
@@ -177,5 +171,5 @@ func (s *Source) Delete(kind, namespace, name string) (policytypes.Resource, uin
 	if err != nil {
 		return r, 0, fmt.Errorf("deleting %s: %w", r, err)
 	}
-	return r, s.cfg.Policies.Revision(), nil
+	return r, s.pipeline.Repository.Revision(), nil
 }

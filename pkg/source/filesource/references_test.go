@@ -163,7 +163,7 @@ func TestAGroupThatChangesTakesEffectInTheRepository(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.cfg.Policies = repo
+	s.pipeline.Repository = repo
 	named := map[netip.Prefix]bool{}
 	repo.ObserveSharing(0, func(put map[netip.Prefix]bool, gone []netip.Prefix, _ map[netip.Prefix]netip.Prefix) bool {
 		for _, p := range gone {

@@ -12,7 +12,7 @@ import (
 // refusedPods returns those of three pods, as namespace/app, that may not start.
 func refusedPods(s *Source) (out string) {
 	for _, pod := range []string{"x/a", "x/b", "y/a"} {
-		if s.Blocker(labels.PodLabels(labels.Pod{Namespace: pod[:1], Cluster: "default", Labels: map[string]string{"app": pod[2:]}})) != nil {
+		if s.pipeline.Blocker(labels.PodLabels(labels.Pod{Namespace: pod[:1], Cluster: "default", Labels: map[string]string{"app": pod[2:]}})) != nil {
 			out += " " + pod
 		}
 	}

@@ -28,8 +28,8 @@ func TestReleasedEgressPoliciesAreRestoredWithoutAnAPIServer(t *testing.T) {
 	formats.EachWith(t, name, func(t *testing.T, f formats.Fixture) {
 		s, repo, _, _ := newSource(t)
 		s.cfg.DataDir = f.Path("egress/data")
-		s.cfg.EgressGateway = true
-		s.cfg.Mirror = &absentMirror{held: map[string]string{}}
+		s.pipeline.Options.EgressGateway = true
+		s.pipeline.Mirror = &absentMirror{held: map[string]string{}}
 		require.NoError(t, s.Restore())
 		scan(t, s)
 

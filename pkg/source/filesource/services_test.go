@@ -28,7 +28,7 @@ func TestAWrongIngressOrServicePortHoldsBackNoPolicy(t *testing.T) {
 		put(t, dir, "all.yaml", denyAll+"---\n"+ingress)
 		later(t, s)
 		require.Empty(t, s.Problems(), text)
-		_, ingresses := s.Services()
+		_, ingresses := s.pipeline.Services()
 		require.Empty(t, ingresses["x/i"].Problem)
 	}
 }

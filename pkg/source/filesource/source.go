@@ -10,70 +10,33 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/weirnet/weir/pkg/health"
-	"github.com/weirnet/weir/pkg/labels"
-	"github.com/weirnet/weir/pkg/policy/budget"
-	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/source/ingest"
 	"github.com/weirnet/weir/pkg/source/lastgood"
 	"github.com/weirnet/weir/pkg/source/manifest"
 	"github.com/weirnet/weir/pkg/source/objects"
-	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
-// policies is the part of the repository that this package needs.
-type policies interface {
-	ReplaceByResource(resource string, ps []*policytypes.Policy) (revision uint64, err error)
-	DeleteByResource(resource string) (revision uint64, err error)
-	HoldPrefixes(ps []*policytypes.Policy) (release func())
-	Revision() uint64
-}
-
-// Config of a Source.
+// Config of a Source. The pipeline has the settings that both need.
 type Config struct {
-	objects.Options
-	Dirs     []string // folders to watch
-	Mirror   Mirror   // of an API server; nil: none
-	DataDir  string   // durable: last good versions, policies put through the API
-	StateDir string   // the agent's state directory, with a copy of the index and the files of older agents; empty: none
-	Boot     string   // of the node; see lastgood.Index
-	Tables   *tables.Tables
-	Policies policies
+	Dirs     []string         // folders to watch
+	DataDir  string           // durable: last good versions, policies put through the API
 	Warnings *health.Registry // nil: no warnings
 	Logger   *slog.Logger
-	Changed  func(ingest.Change) // called for every file whose objects in force changed; may be nil
 
 	HostPolicyRefusal string // why Put refuses new and changed host policies, with the next step; empty: it takes them
-
-	Drains bool // the caller runs RunDrains; it needs a StateDir
-
-	Limits      budget.Limits
-	PodPrefixes []netip.Prefix // beside those of the Nodes
 }
 
-// Endpoints are the pods of this node; pkg/endpointmanager has them.
-type Endpoints interface {
-	// Select returns the names of the pods for whose labels the function returns true.
-	Select(func(labels.LabelArray) bool) []string
-	// BuildAgain builds the selected pods again, after their policy has become readable.
-	BuildAgain(func(labels.LabelArray) bool)
-}
-
-// Source reads the folders, and owns the pipeline that puts their objects in force.
+// Source reads the folders, and gives their objects to a pipeline.
 type Source struct {
-	cfg  Config
-	pods Endpoints     // nil: there are none
-	ids  Identities    // nil: there are none
-	kick chan struct{} // asks Run for a look
-	now  func() time.Time
+	cfg      Config
+	pipeline *ingest.Pipeline
+	kick     chan struct{} // asks Run for a look
 
-	pipeline atomic.Pointer[ingest.Pipeline] // nil before the first scan
-
-	mu      sync.Mutex // one scan at a time; guards the pipeline and what follows
+	// The lock of the pipeline guards what follows, so there is one scan at a time.
 	started time.Time
 	store   *lastgood.Store // nil before the first scan
 	upgrade bool            // the last agent was an older one that had no index
@@ -85,7 +48,7 @@ type Source struct {
 }
 
 // New returns a source that has read nothing yet.
-func New(cfg Config) *Source {
+func New(cfg Config, pipeline *ingest.Pipeline) *Source {
 	if cfg.Warnings == nil {
 		cfg.Warnings = health.New()
 	}
@@ -93,32 +56,28 @@ func New(cfg Config) *Source {
 	for i, dir := range cfg.Dirs {
 		cfg.Dirs[i] = filepath.Clean(dir)
 	}
-	return &Source{cfg: cfg, api: map[string]*file{}, started: time.Now(), kick: make(chan struct{}, 1), now: time.Now}
+	return &Source{cfg: cfg, pipeline: pipeline, api: map[string]*file{}, started: time.Now(), kick: make(chan struct{}, 1)}
 }
-
-// Observe sets the pods whose policies come from the sources. Call it before the first
-// scan.
-func (s *Source) Observe(pods Endpoints) { s.pods = pods }
 
 // Problems lists the problems that a person must correct, in the order of files.
 func (s *Source) Problems() []source.Problem {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.pipeline.Lock()
+	defer s.pipeline.Unlock()
 	if s.store == nil {
 		return nil
 	}
-	return slices.Concat(s.pipeline.Load().ServerProblems(), s.wrong(), s.pipeline.Load().Problems())
+	return slices.Concat(s.pipeline.ServerProblems(), s.wrong(), s.pipeline.Problems())
 }
 
 // Scan looks at the folders once and applies the changes. The first scan also reads the
 // stored versions and marks the tables as synced. If changes of the folders cannot be stored, their
 // former state stays in force, and Run tries again.
 func (s *Source) Scan() error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.pipeline.Lock()
+	defer s.pipeline.Unlock()
 	err := s.scan("")
-	if p := s.pipeline.Load(); err != nil && p != nil && p.CanStartAsStored() {
-		err = p.StartAsStored()
+	if err != nil && s.store != nil && s.pipeline.CanStartAsStored() {
+		err = s.pipeline.StartAsStored()
 		s.tell()
 	}
 	return err
@@ -137,13 +96,13 @@ func (s *Source) scan(accept string) error {
 // label keys or prefixes do not hold back the others, unless a folder is accepted, which is all or nothing.
 func (s *Source) scanWith(accept string, api map[string]*file) error {
 	defer s.tell()
-	return s.pipeline.Load().Commit(s.request(accept, api))
+	return s.pipeline.Commit(s.request(accept, api))
 }
 
 func (s *Source) request(accept string, api map[string]*file) ingest.Request {
-	now := s.now()
+	now := s.pipeline.Now()
 	return ingest.Request{AllOrNothing: accept != "", Accept: accept == source.Kubernetes, Look: func(mustWait func(*objects.Object) bool) *ingest.Batch {
-		l := &look{now: now, options: s.cfg.Options, upgrade: s.upgrade, mustWait: mustWait, balanced: sync.OnceValue(s.balancedIDs)}
+		l := &look{now: now, options: s.pipeline.Options, upgrade: s.upgrade, mustWait: mustWait, balanced: sync.OnceValue(s.balancedIDs)}
 		next := make([]*folder, len(s.folders))
 		for i, f := range s.folders {
 			l.accept = f.path == accept
@@ -295,28 +254,38 @@ var ErrNoSource = errors.New("no such source")
 // Accept accepts the present content of a folder: objects that are no longer in it are
 // deleted, and its subfolders count.
 func (s *Source) Accept(dir string) (source.Folder, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.pipeline.Lock()
+	defer s.pipeline.Unlock()
 	dir = filepath.Clean(dir)
-	i, isServer := slices.IndexFunc(s.folders, func(f *folder) bool { return f.path == dir }), s.isServer(dir)
+	i, isServer := slices.IndexFunc(s.folders, func(f *folder) bool { return f.path == dir }), s.pipeline.IsServer(dir)
 	if i < 0 && !(isServer && dir == source.Kubernetes && s.store != nil) {
 		return source.Folder{}, fmt.Errorf("%w: %s", ErrNoSource, dir)
 	}
-	p := s.pipeline.Load()
 	if isServer {
-		s.cfg.Mirror.Accept()
+		s.pipeline.Mirror.Accept()
 	}
-	if err := p.RetryWhileWaiting(&s.mu, func() error { return s.scan(dir) }); err != nil {
+	if err := s.pipeline.RetryWhileWaiting(func() error { return s.scan(dir) }); err != nil {
 		return source.Folder{}, err
 	}
 	if s.ask(); isServer {
-		return p.ServerStatus(), nil
+		return s.pipeline.ServerStatus(), nil
 	}
 	return s.folderStatus(s.folders[i]), nil
 }
 
-// OutsideAddrs returns the addresses of a host in lab/outside.yaml of the folders. No policy
-// depends on these files, so they are read at each call.
+// OutsideAddrs returns the addresses of a host in lab/outside.yaml of the folders; none if
+// no host has the name. No policy depends on these files, so they are read at each call.
 func (s *Source) OutsideAddrs(name string) ([]netip.Addr, error) {
-	return manifest.OutsideAddrs(s.cfg.Dirs, name)
+	for _, dir := range s.cfg.Dirs {
+		hosts, err := manifest.Outside(filepath.Join(dir, "lab", "outside.yaml"))
+		if err != nil {
+			return nil, err
+		}
+		for _, h := range hosts {
+			if h.Name == name {
+				return h.Addrs, nil
+			}
+		}
+	}
+	return nil, nil
 }

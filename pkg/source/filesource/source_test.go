@@ -16,6 +16,7 @@ import (
 	offline "github.com/weirnet/weir/offline/folder"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/source/ingest"
 	"github.com/weirnet/weir/pkg/source/lastgood"
 	"github.com/weirnet/weir/pkg/source/objects"
 	"github.com/weirnet/weir/pkg/workload/tables"
@@ -63,10 +64,9 @@ func newSource(t *testing.T) (*Source, *fakeRepository, *tables.Tables, string) 
 	}
 	dir := t.TempDir()
 	repo := &fakeRepository{policies: map[string][]*policytypes.Policy{}, changed: make(chan struct{}, 1)}
-	s := New(Config{
-		Options: objects.Options{ClusterName: "default", NodeName: "n1"}, Dirs: []string{dir}, DataDir: t.TempDir(),
-		Tables: rows, Policies: repo, Logger: slog.New(slog.DiscardHandler),
-	})
+	log := slog.New(slog.DiscardHandler)
+	pipeline := ingest.New(ingest.Config{Options: objects.Options{ClusterName: "default", NodeName: "n1"}, Tables: rows, Repository: repo, Logger: log})
+	s := New(Config{Dirs: []string{dir}, DataDir: t.TempDir(), Logger: log}, pipeline)
 	return s, repo, rows, dir
 }
 
@@ -79,8 +79,8 @@ func put(t *testing.T, dir, name, text string) {
 
 func scan(t *testing.T, s *Source) {
 	t.Helper()
-	if m, ok := s.cfg.Mirror.(interface{ send([]source.Kind) }); ok {
-		m.send(s.cfg.Mirror.Kinds())
+	if m, ok := s.pipeline.Mirror.(interface{ send([]source.Kind) }); ok {
+		m.send(s.pipeline.Mirror.Kinds())
 	}
 	if err := s.Scan(); err != nil {
 		t.Fatal(err)
@@ -91,8 +91,8 @@ func scan(t *testing.T, s *Source) {
 func later(t *testing.T, s *Source) {
 	t.Helper()
 	scan(t, s)
-	now := s.now()
-	s.now = func() time.Time { return now.Add(2 * time.Second) }
+	now := s.pipeline.Now()
+	s.pipeline.Now = func() time.Time { return now.Add(2 * time.Second) }
 	scan(t, s)
 }
 
@@ -235,7 +235,7 @@ func TestPoliciesPutThroughTheAPISurviveARestart(t *testing.T) {
 	if err != nil || len(problems) != 0 || len(policies) != 2 {
 		t.Fatal(policies, problems, err)
 	}
-	again := New(s.cfg)
+	again := New(s.cfg, ingest.New(s.pipeline.Config))
 	scan(t, again)
 	rule := repo.policies["CiliumNetworkPolicy/x/more"][0].Rules[0]
 	if rule.Peers == nil || len(rule.Peers) != 0 {

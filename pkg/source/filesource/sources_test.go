@@ -17,6 +17,7 @@ import (
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/source/ingest"
 	"github.com/weirnet/weir/pkg/source/lastgood"
 	"github.com/weirnet/weir/pkg/source/manifest"
 	"github.com/weirnet/weir/pkg/util/atomicfile"
@@ -31,11 +32,9 @@ func policyOf(name string) string {
 func restarted(t *testing.T, s *Source) (*Source, *fakeRepository) {
 	t.Helper()
 	repo := &fakeRepository{policies: map[string][]*policytypesPolicy{}, changed: make(chan struct{}, 1)}
-	cfg := s.cfg
-	cfg.Policies, cfg.Tables, cfg.Warnings = repo, newTables(t), health.New()
-	again := New(cfg)
-	again.now = s.now
-	return again, repo
+	cfg, pipeline := s.cfg, s.pipeline.Config
+	pipeline.Repository, pipeline.Tables, cfg.Warnings = repo, newTables(t), health.New()
+	return New(cfg, ingest.New(pipeline)), repo
 }
 
 // have checks which policies are in force.
@@ -234,7 +233,7 @@ func TestN01FewerObjectsAreTakenOnceTheFileStandsStill(t *testing.T) {
 	fill(t, dir)
 	scan(t, s)
 	now := time.Now()
-	s.now = func() time.Time { return now }
+	s.pipeline.Now = func() time.Time { return now }
 	put(t, dir, "a.yaml", policyOf("a"))
 	scan(t, s)
 	have(t, "at once", repo, "a", "b", "c")
@@ -399,11 +398,11 @@ func TestN01AStartThatCanKeepNothingGoesOnWithWhatWasInForce(t *testing.T) {
 
 	put(t, dir, "c.yaml", strings.Replace(policyOf("c"), "name: c,", "name: z,", 1))
 	again, repo := restarted(t, s)
-	again.cfg.Boot = "another"
+	again.pipeline.Boot = "another"
 	scan(t, again)
 	have(t, "a change cannot be kept", repo, "a", "b", "c")
 	told(t, "a change cannot be kept", again, "source-unkept", s.cfg.DataDir)
-	if synced, _ := again.cfg.Tables.Synced(again.cfg.Tables.DB.ReadTxn()); !synced {
+	if synced, _ := again.pipeline.Tables.Synced(again.pipeline.Tables.DB.ReadTxn()); !synced {
 		t.Error("the tables are not synced")
 	}
 	if err := again.Scan(); err == nil {
@@ -484,14 +483,14 @@ func TestN01APolicyOfTheAPIGoesOnlyByTheAPI(t *testing.T) {
 					}
 					have(t, "lost", repo, "b")
 					told(t, "lost", s, "source-lost", "NetworkPolicy x/a", "weir policy apply")
-					l, is := s.Lost(podLabels("a"))
-					if _, not := s.Lost(podLabels("b")); not || !is || l.Object != "NetworkPolicy x/a" {
+					l, is := s.pipeline.Lost(podLabels("a"))
+					if _, not := s.pipeline.Lost(podLabels("b")); not || !is || l.Object != "NetworkPolicy x/a" {
 						t.Errorf("%v %v %v", l, is, not)
 					}
 					if _, _, err := s.Delete("NetworkPolicy", "x", "a"); err != nil {
 						t.Error(err)
 					}
-					if _, is := s.Lost(podLabels("a")); is {
+					if _, is := s.pipeline.Lost(podLabels("a")); is {
 						t.Error("it is still lost")
 					}
 					well(t, "deleted", s)
@@ -558,7 +557,7 @@ func TestN01WhatTheStoreLostIsKnown(t *testing.T) {
 		var repo *fakeRepository
 		s, repo = restarted(t, s)
 		found := 0
-		s.Observe(builds(func(f func(labels.LabelArray) bool) {
+		s.pipeline.Observe(builds(func(f func(labels.LabelArray) bool) {
 			if f(podLabels("a")) && !f(podLabels("c")) {
 				found++
 			}
@@ -567,7 +566,7 @@ func TestN01WhatTheStoreLostIsKnown(t *testing.T) {
 		have(t, "lost", repo, "c")
 		told(t, "lost", s, "source-lost", "NetworkPolicy x/b", "weir source accept "+dir)
 		for app, want := range map[string]bool{"a": true, "b": true, "c": false} {
-			if _, is := s.Lost(podLabels(app)); is != want {
+			if _, is := s.pipeline.Lost(podLabels(app)); is != want {
 				t.Errorf("%s is lost: %v", app, is)
 			}
 		}
@@ -576,10 +575,10 @@ func TestN01WhatTheStoreLostIsKnown(t *testing.T) {
 		}
 	}
 	found := 0
-	s.Observe(builds(func(func(labels.LabelArray) bool) { found++ }))
+	s.pipeline.Observe(builds(func(func(labels.LabelArray) bool) { found++ }))
 	fill(t, dir)
 	later(t, s)
-	if _, is := s.Lost(podLabels("a")); is || found != 1 {
+	if _, is := s.pipeline.Lost(podLabels("a")); is || found != 1 {
 		t.Errorf("still lost: %v, found %d times", is, found)
 	}
 	well(t, "mended", s)
@@ -587,7 +586,7 @@ func TestN01WhatTheStoreLostIsKnown(t *testing.T) {
 
 func TestN01AnIndexThatIsLostClosesAllWhileTheSourceIsWrong(t *testing.T) {
 	s, _, _, dir := newSource(t)
-	s.cfg.StateDir = t.TempDir()
+	s.pipeline.StateDir = t.TempDir()
 	fill(t, dir)
 	_, _, _, err := s.Put([]byte(policyOf("p")), "stdin")
 	must(t, err)
@@ -604,19 +603,19 @@ func TestN01AnIndexThatIsLostClosesAllWhileTheSourceIsWrong(t *testing.T) {
 	have(t, "a copy in the state directory", repo, "a", "b", "c", "p")
 
 	damage(2)
-	must(t, os.Truncate(filepath.Join(s.cfg.StateDir, "sources.json"), 100))
+	must(t, os.Truncate(filepath.Join(s.pipeline.StateDir, "sources.json"), 100))
 	for range 2 {
 		s, repo = restarted(t, s)
 		scan(t, s)
 		have(t, "no index", repo, "c", "p")
-		if _, is := s.Lost(podLabels("z")); !is {
+		if _, is := s.pipeline.Lost(podLabels("z")); !is {
 			t.Error("it is not known what had been in force, and a pod is let in")
 		}
 		told(t, "no index", s, "source-lost", dir, "weir source accept")
 	}
 	put(t, dir, "a.yaml", policyOf("a"))
 	scan(t, s)
-	if _, is := s.Lost(podLabels("z")); is {
+	if _, is := s.pipeline.Lost(podLabels("z")); is {
 		t.Error("the source is whole, and a pod is not let in")
 	}
 	well(t, "whole", s)
@@ -624,8 +623,8 @@ func TestN01AnIndexThatIsLostClosesAllWhileTheSourceIsWrong(t *testing.T) {
 
 func TestN01ThePoliciesOfAFormerAgentAreTakenOver(t *testing.T) {
 	s, _, _, _ := newSource(t)
-	s.cfg.StateDir = t.TempDir()
-	former := filepath.Join(s.cfg.StateDir, "policies")
+	s.pipeline.StateDir = t.TempDir()
+	former := filepath.Join(s.pipeline.StateDir, "policies")
 	must(t, os.Mkdir(former, 0o700))
 	put(t, former, "NetworkPolicy_x_a.yaml", policyOf("a"))
 	put(t, former, "NetworkPolicy_y_b.yaml", "apiVersion: netw")
@@ -640,7 +639,7 @@ func TestN01ThePoliciesOfAFormerAgentAreTakenOver(t *testing.T) {
 	if left, _ := os.ReadDir(former); len(left) != 1 || !strings.Contains(left[0].Name(), ".bad-") {
 		t.Errorf("left: %v", left)
 	}
-	if _, is := s.Lost(podLabels("a")); is {
+	if _, is := s.pipeline.Lost(podLabels("a")); is {
 		t.Error("a pod of another namespace is not let in")
 	}
 }
@@ -658,7 +657,7 @@ func TestN01AFirstInstallWaitsForNothing(t *testing.T) {
 	s, repo = restarted(t, s)
 	scan(t, s)
 	told(t, "no folder", s, "source-held", "nothing from it is in force")
-	if _, is := s.Lost(podLabels("a")); is {
+	if _, is := s.pipeline.Lost(podLabels("a")); is {
 		t.Error("a pod is not let in")
 	}
 }
@@ -684,10 +683,10 @@ func TestN01AFolderTakenOutOfTheConfigurationIsDeliberate(t *testing.T) {
 
 func TestN01AfterAnotherBootAFolderIsKnownByItsFiles(t *testing.T) {
 	s, _, _, dir := newSource(t)
-	s.cfg.Boot = "one"
+	s.pipeline.Boot = "one"
 	fill(t, dir)
 	scan(t, s)
-	s.cfg.Boot = "two"
+	s.pipeline.Boot = "two"
 	s, repo := restarted(t, s)
 	for d, id := range s.folderIDs() { // as they are where devices have other numbers now
 		x := s.store.Index().Sources[dir]
@@ -695,11 +694,11 @@ func TestN01AfterAnotherBootAFolderIsKnownByItsFiles(t *testing.T) {
 	}
 	must(t, s.store.Commit(s.store.Index()))
 	s, repo = restarted(t, s)
-	s.cfg.Boot = "two"
+	s.pipeline.Boot = "two"
 	remove(t, dir, "a.yaml")
 	later(t, s)
 	have(t, "a file removed while the node was off", repo, "c")
-	s.cfg.Boot = "three"
+	s.pipeline.Boot = "three"
 	remove(t, dir, "c.yaml")
 	s, repo = restarted(t, s)
 	later(t, s)
@@ -746,8 +745,8 @@ func TestN59FoldersBelowAreRead(t *testing.T) {
 
 func TestN59AtAnUpgradeFoldersBelowWaitUntilTheyAreAccepted(t *testing.T) {
 	s, _, _, dir := newSource(t)
-	s.cfg.StateDir = t.TempDir()
-	put(t, s.cfg.StateDir, "rules.json", "{}")
+	s.pipeline.StateDir = t.TempDir()
+	put(t, s.pipeline.StateDir, "rules.json", "{}")
 	must(t, os.Mkdir(filepath.Join(dir, "below"), 0o700))
 	put(t, dir, "a.yaml", policyOf("a"))
 	put(t, dir, "below/b.yaml", policyOf("b"))
@@ -758,7 +757,7 @@ func TestN59AtAnUpgradeFoldersBelowWaitUntilTheyAreAccepted(t *testing.T) {
 		have(t, "upgraded", repo, "a")
 		told(t, "upgraded", s, "source-below", "below/b.yaml", "weir source accept "+dir)
 	}
-	repo := s.cfg.Policies.(*fakeRepository)
+	repo := s.pipeline.Repository.(*fakeRepository)
 	_, err := s.Accept(dir)
 	must(t, err)
 	have(t, "accepted", repo, "a", "b")

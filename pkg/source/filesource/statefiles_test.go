@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -50,15 +51,15 @@ func newAgent(t *testing.T, dataDir, stateDir string) *agent {
 	s, repo, rows, _ := newSource(t)
 	a := &agent{Source: s, t: t, mirror: &unlistedMirror{}, repo: repo, rows: rows}
 	a.mirror.texts = map[string]string{}
-	s.cfg.Mirror = a.mirror
-	s.cfg.DataDir, s.cfg.StateDir = dataDir, stateDir
+	s.pipeline.Mirror = a.mirror
+	s.cfg.DataDir, s.pipeline.StateDir = dataDir, stateDir
 	s.cfg.Dirs = nil
-	s.cfg.Drains = true
+	s.pipeline.Drains = true
 	require.NoError(t, s.Restore())
 	return a
 }
 
-func (a *agent) next() *agent { return newAgent(a.t, a.cfg.DataDir, a.cfg.StateDir) }
+func (a *agent) next() *agent { return newAgent(a.t, a.cfg.DataDir, a.pipeline.StateDir) }
 
 // send gives objects to the pipeline as pkg/k8s does, and puts them in force.
 func (a *agent) send(all ...string) {
@@ -102,26 +103,26 @@ func TestAnAgentStartsWithoutTheServerAsTheLastOneEnded(t *testing.T) {
 		if seed%2 == 1 {
 			require.NoError(t, first.store.MarkOutdated())
 		}
-		first.SaveSnapshot("record")
+		first.pipeline.SaveSnapshot("record")
 
 		second := first.next()
-		require.True(t, second.RestoreSnapshot("record"))
+		require.True(t, second.pipeline.RestoreSnapshot("record"))
 		scan(t, second.Source)
 		require.JSONEq(t, first.state(), second.state(), "seed %d", seed)
 		require.Equal(t, first.repo.policies, second.repo.policies, "seed %d", seed)
-		require.True(t, second.Complete(), "seed %d", seed)
+		require.True(t, second.pipeline.Complete(), "seed %d", seed)
 	}
 }
 
 func TestAPolicyThatStopsPodsDoesSoAfterAStartWithoutTheServer(t *testing.T) {
 	first := newAgent(t, t.TempDir(), t.TempDir())
 	first.send("{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {namespace: x, name: a}, spec: {podSelector: {matchLabel: {}}}}")
-	first.SaveSnapshot("")
+	first.pipeline.SaveSnapshot("")
 
 	second := first.next()
-	require.True(t, second.RestoreSnapshot(""))
+	require.True(t, second.pipeline.RestoreSnapshot(""))
 	scan(t, second.Source)
-	require.Error(t, second.Blocker(labels.PodLabels(labels.Pod{Namespace: "x", Cluster: "default"})))
+	require.Error(t, second.pipeline.Blocker(labels.PodLabels(labels.Pod{Namespace: "x", Cluster: "default"})))
 }
 
 func TestASnapshotThatMayBeOutdatedIsNotUsed(t *testing.T) {
@@ -129,16 +130,18 @@ func TestASnapshotThatMayBeOutdatedIsNotUsed(t *testing.T) {
 	for name, spoil := range map[string]func(*agent){
 		"the server has sent a change":  func(a *agent) { a.send(namespace) },
 		"another agent has read it":     func(a *agent) { a.next().send(namespace) },
-		"a former release has read it":  func(a *agent) { a.SaveSnapshot("another record") },
-		"the file is from another boot": func(a *agent) { a.cfg.Boot = "another"; a.SaveSnapshot("record") },
-		"the file is cut off":           func(a *agent) { require.NoError(t, os.Truncate(a.stateFile(snapshotFile), 40)) },
+		"a former release has read it":  func(a *agent) { a.pipeline.SaveSnapshot("another record") },
+		"the file is from another boot": func(a *agent) { a.pipeline.Boot = "another"; a.pipeline.SaveSnapshot("record") },
+		"the file is cut off": func(a *agent) {
+			require.NoError(t, os.Truncate(filepath.Join(a.pipeline.StateDir, "api-server.json.gz"), 40))
+		},
 	} {
 		first := newAgent(t, t.TempDir(), t.TempDir())
 		first.send(namespace)
-		first.SaveSnapshot("record")
-		require.True(t, first.next().RestoreSnapshot("record"), name)
+		first.pipeline.SaveSnapshot("record")
+		require.True(t, first.next().pipeline.RestoreSnapshot("record"), name)
 		spoil(first)
-		require.False(t, first.next().RestoreSnapshot("record"), name)
+		require.False(t, first.next().pipeline.RestoreSnapshot("record"), name)
 	}
 }
 
@@ -153,7 +156,7 @@ func (a *agent) drain(d time.Duration, opened time.Time) {
 	defer cancel()
 	var running sync.WaitGroup
 	running.Go(func() {
-		a.RunDrains(ctx, func(addresses []netip.Addr) (map[netip.Addr]time.Time, error) {
+		a.pipeline.RunDrains(ctx, func(addresses []netip.Addr) (map[netip.Addr]time.Time, error) {
 			oldest := map[netip.Addr]time.Time{}
 			for _, address := range addresses {
 				if !opened.IsZero() {

@@ -18,11 +18,11 @@ import (
 
 // Sources lists the sources and their files.
 func (s *Source) Sources() []source.Folder {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.pipeline.Lock()
+	defer s.pipeline.Unlock()
 	var out []source.Folder
-	if s.HasMirror() && s.store != nil {
-		out = append(out, s.pipeline.Load().ServerStatus())
+	if s.pipeline.HasMirror() && s.store != nil {
+		out = append(out, s.pipeline.ServerStatus())
 	}
 	for _, f := range s.folders {
 		out = append(out, s.folderStatus(f))
@@ -107,11 +107,11 @@ const (
 
 // tell makes the warnings from the results of the last scan.
 func (s *Source) tell() {
-	pipeline := s.pipeline.Load()
+	pipeline := s.pipeline
 	if !pipeline.Started() || !pipeline.StatusChanged() {
 		return
 	}
-	var below, recipes, lost, twice, names, foreign, refused, kinds, unkept []health.Warning
+	var below, recipes, twice, names, foreign, refused, kinds, unkept []health.Warning
 	held := pipeline.ServerWarnings()
 	for _, f := range s.folders {
 		held = append(held, f.warnings()...)
@@ -122,9 +122,6 @@ func (s *Source) tell() {
 		for _, r := range f.recipes {
 			recipes = append(recipes, health.Warning{Subject: r.Dir, Text: r.Dir + " is not read, because its objects must be rendered first", Next: "write its objects into a file of the source: " + r.Command + " > FILE.yaml"})
 		}
-	}
-	for _, l := range pipeline.Lost() {
-		lost = append(lost, s.lostWarning(l))
 	}
 	odd, ofPods, notTaken := map[string][]source.Problem{}, map[string][]source.Problem{}, map[string][]source.Problem{}
 	for _, p := range pipeline.Problems() {
@@ -168,7 +165,7 @@ func (s *Source) tell() {
 	for _, c := range []struct {
 		code string
 		ws   []health.Warning
-	}{{codeHeld, held}, {codeBelow, below}, {codeRecipe, recipes}, {codeLost, lost}, {codeDuplicate, twice}, {codeNames, names}, {codeAddress, foreign}, {codeNotTaken, refused}, {codeKind, kinds}, {codeUnkept, unkept}, {codeKeys, pipeline.KeyWarnings()}, {codePrefixes, pipeline.PrefixWarnings()}, {codeBudget, pipeline.BudgetWarnings()}} {
+	}{{codeHeld, held}, {codeBelow, below}, {codeRecipe, recipes}, {codeLost, pipeline.LostWarnings()}, {codeDuplicate, twice}, {codeNames, names}, {codeAddress, foreign}, {codeNotTaken, refused}, {codeKind, kinds}, {codeUnkept, unkept}, {codeKeys, pipeline.KeyWarnings()}, {codePrefixes, pipeline.PrefixWarnings()}, {codeBudget, pipeline.BudgetWarnings()}} {
 		s.cfg.Warnings.Replace(c.code, c.ws...)
 		s.log(c.code, before, c.ws)
 	}
@@ -188,7 +185,7 @@ func (s *Source) skipped() []manifest.Skipped {
 // inspect returns the command that shows the details of a problem in a file. check is the
 // subcommand of weir policy.
 func (s *Source) inspect(check, file string) string {
-	if s.isServer(file) {
+	if s.pipeline.IsServer(file) {
 		return ingest.Kubectl("describe", file)
 	}
 	return "weir policy " + check + " " + s.around(file)
@@ -248,22 +245,6 @@ func (f *folder) warnings() []health.Warning {
 		}
 	}
 	return out
-}
-
-func (s *Source) lostWarning(l ingest.Lost) health.Warning {
-	w := health.Warning{Subject: l.Object, Breaks: health.BreaksEnforcement, Since: l.Since}
-	pods := "none"
-	if s.pods != nil {
-		if list := s.pods.Select(l.Selects); len(list) > 0 {
-			pods = ingest.FirstOf(list)
-		}
-	}
-	w.Text = fmt.Sprintf("%s; pods that it may select keep their present policy, and new ones are refused; such pods on this node: %s", l, pods)
-	w.Next = "correct " + l.File + "; once the folder holds all intended objects: weir source accept " + l.Source
-	if l.Source == "" {
-		w.Next = "apply it again: weir policy apply FILE; or delete it: weir policy delete " + l.Object
-	}
-	return w
 }
 
 func clock(t time.Time) string { return t.UTC().Format(time.DateTime) + "Z" }

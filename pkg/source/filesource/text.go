@@ -15,7 +15,7 @@ import (
 // The text is empty if the policy is unknown or its copy cannot be read.
 func (s *Source) PolicyText(id string) (text string, line int) {
 	stored, r := s.storedText(id)
-	if len(stored) > 0 && s.isServer(r.File) {
+	if len(stored) > 0 && s.pipeline.IsServer(r.File) {
 		written, _ := yaml.JSONToYAML(stored)
 		return string(written), 0
 	}
@@ -36,14 +36,13 @@ func (s *Source) PolicyText(id string) (text string, line int) {
 
 // storedText returns the whole stored text that holds a policy in force, or nil.
 func (s *Source) storedText(id string) (text []byte, r policytypes.Resource) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	p := s.pipeline.Load()
-	if p == nil || len(p.Policy(id)) == 0 {
+	s.pipeline.Lock()
+	defer s.pipeline.Unlock()
+	if s.store == nil || len(s.pipeline.Policy(id)) == 0 {
 		return nil, r
 	}
-	if r = p.Policy(id)[0].Resource; s.isServer(r.File) {
-		return p.StoredText(r.File), r
+	if r = s.pipeline.Policy(id)[0].Resource; s.pipeline.IsServer(r.File) {
+		return s.pipeline.StoredText(r.File), r
 	}
 	holder, read := s.api[id], s.store.APIText
 	for _, f := range s.folders {

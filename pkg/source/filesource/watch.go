@@ -68,10 +68,9 @@ func (s *Source) Run(ctx context.Context) error {
 	defer timer.Stop()
 	w.follow(s.cfg.Dirs)
 	var events <-chan struct{}
-	if s.HasMirror() {
-		p := s.pipeline.Load()
-		p.GoLive()
-		events = p.Changed()
+	if s.pipeline.HasMirror() {
+		s.pipeline.GoLive()
+		events = s.pipeline.Changed()
 	}
 	defer s.compact()
 	var first time.Time // time of the oldest change that was not looked at yet
@@ -107,7 +106,7 @@ func (s *Source) Run(ctx context.Context) error {
 			if w.follow(s.cfg.Dirs) {
 				next = settle // files may have come before the watch
 			}
-			if mustRetry || !s.HasMirror() || len(s.cfg.Dirs) > 0 {
+			if mustRetry || !s.pipeline.HasMirror() || len(s.cfg.Dirs) > 0 {
 				timer.Reset(next)
 				retrying = mustRetry
 			}
@@ -118,13 +117,12 @@ func (s *Source) Run(ctx context.Context) error {
 // look scans once and returns when to do it again, and whether changes are left.
 func (s *Source) look() (next time.Duration, mustRetry bool) {
 	err := s.Scan()
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.pipeline.Lock()
+	defer s.pipeline.Unlock()
 	if err != nil {
 		s.cfg.Logger.Error("applying the folders; trying again", "error", err)
 	}
-	p := s.pipeline.Load()
-	if mustRetry = err != nil || p.NeedsRetry(); mustRetry || len(s.wrong()) > 0 {
+	if mustRetry = err != nil || s.pipeline.NeedsRetry(); mustRetry || len(s.wrong()) > 0 {
 		return min(s.wake, whileIn), mustRetry
 	}
 	return s.wake, false
@@ -132,17 +130,16 @@ func (s *Source) look() (next time.Duration, mustRetry bool) {
 
 // followEvents applies the changes of the API server at once, and reports whether some are left.
 func (s *Source) followEvents() (mustRetry bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.pipeline.Lock()
+	defer s.pipeline.Unlock()
 	defer s.tell()
-	p := s.pipeline.Load()
-	return p.Follow(s.request("", s.api)) != nil || p.NeedsRetry()
+	return s.pipeline.Follow(s.request("", s.api)) != nil || s.pipeline.NeedsRetry()
 }
 
 // compact leaves a whole index for the next agent, which may be of a former release.
 func (s *Source) compact() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.pipeline.Lock()
+	defer s.pipeline.Unlock()
 	if s.store == nil {
 		return
 	}

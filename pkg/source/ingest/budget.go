@@ -60,8 +60,15 @@ func (ps *policies) closeExcess(before map[string][]*policytypes.Policy) {
 	ps.closed = closed
 }
 
-// ClosedPolicies returns the entries of a WeirNode's spec.policies for the policies that do not fit.
-func (p *Pipeline) ClosedPolicies() map[string]string { return budget.Report(p.policies.closed) }
+// ClosedPolicies returns the entries of a WeirNode's spec.policies for the policies that do not fit. It takes the lock.
+func (p *Pipeline) ClosedPolicies() map[string]string {
+	p.Lock()
+	defer p.Unlock()
+	if p.disk == nil {
+		return nil
+	}
+	return budget.Report(p.policies.closed)
+}
 
 // BudgetWarnings names the policies that are closed, because they would fill the maps of other namespaces.
 func (p *Pipeline) BudgetWarnings() (out []health.Warning) {

@@ -58,7 +58,7 @@ func (p *Pipeline) Commit(r Request) error {
 		p.versions = versions
 	}
 	if p.unstored != nil && !wasUnstored {
-		p.cfg.Logger.Error("Changes of the sources cannot be stored, so they do not come into force", "error", p.unstored)
+		p.Logger.Error("Changes of the sources cannot be stored, so they do not come into force", "error", p.unstored)
 	}
 
 	// A request that waits without the lock is no part of this commit, but still needs its prefixes.
@@ -86,7 +86,7 @@ func (p *Pipeline) attemptParts(r Request) (serverErr, err error) {
 	}
 
 	isFirst := !p.started
-	canStart := p.unstored != nil && p.cfg.Kinds != nil && p.allKnown()
+	canStart := p.unstored != nil && p.HasMirror() && p.allKnown()
 	if err == nil || (isFirst && !canStart) {
 		return err, err
 	}
@@ -124,7 +124,7 @@ func (p *Pipeline) Blocked() bool { return p.Waiting() != nil || p.unstored != n
 
 // NeedsRetry reports whether a later Commit may do more, even without a signal of Changed.
 func (p *Pipeline) NeedsRetry() bool {
-	return p.Blocked() || len(p.unpublished) > 0 || len(p.holds) > 0 || !p.server.unknown.IsZero() || p.cfg.Store.Outdated()
+	return p.Blocked() || len(p.unpublished) > 0 || len(p.holds) > 0 || !p.server.unknown.IsZero() || p.disk.Outdated()
 }
 
 // Waiting returns the reason why changes wait for the identities of pods or for the ipcache, or nil.
@@ -186,7 +186,7 @@ func (p *Pipeline) prepare(r Request) (t transaction) {
 	}
 
 	t.references = p.readyReferences()
-	t.server = p.server.judge(p.mustWait, r.Accept, p.cfg.Now())
+	t.server = p.server.judge(p.mustWait, r.Accept, p.Now())
 	t.unknown = p.server.unknown
 	if !t.unknown.IsZero() && (r.Accept || p.serverIsWhole(t.server)) {
 		t.unknown = time.Time{}
@@ -209,7 +209,7 @@ func (p *Pipeline) serverIsWhole(next map[string]*storedObject) bool {
 		}
 	}
 	hasProblem := func(k source.Kind) bool { return k.Problem != "" }
-	return p.snapshot.wasComplete.Load() || !slices.ContainsFunc(p.cfg.Kinds(), hasProblem)
+	return p.snapshot.wasComplete.Load() || !slices.ContainsFunc(p.Mirror.Kinds(), hasProblem)
 }
 
 // attempt does what must come before a change is in force: the identities get the keys that its
@@ -299,7 +299,7 @@ func (p *Pipeline) queue(delta map[string]versions) {
 
 // publishAtOnce gives the repository all changed policies in one revision, and reports whether that has worked.
 func (p *Pipeline) publishAtOnce() bool {
-	repository, takesBatches := p.cfg.Repository.(batchRepository)
+	repository, takesBatches := p.Repository.(batchRepository)
 	if !takesBatches || len(p.unpublished) == 0 {
 		return false
 	}
@@ -329,9 +329,9 @@ func (p *Pipeline) publish(workloads []File, lost []Lost) error {
 				continue
 			case isPublished:
 			case deletions:
-				_, err = p.cfg.Repository.DeleteByResource(id)
+				_, err = p.Repository.DeleteByResource(id)
 			default:
-				_, err = p.cfg.Repository.ReplaceByResource(id, v.now)
+				_, err = p.Repository.ReplaceByResource(id, v.now)
 			}
 
 			if err != nil {

@@ -15,7 +15,7 @@ import (
 // a mark that the cache is outdated is enough. Files and the policies of the REST API may have
 // no other copy.
 func (p *Pipeline) store(t transaction, keys []string, sharedWorkloads, sharedBefore map[string]string) error {
-	store := p.cfg.Store
+	store := p.disk
 	wasOutdated := store.Outdated()
 	err := p.write(t, keys, sharedWorkloads, sharedBefore)
 	if err == nil {
@@ -23,12 +23,12 @@ func (p *Pipeline) store(t transaction, keys []string, sharedWorkloads, sharedBe
 		return nil
 	}
 
-	if p.cfg.Kinds == nil || !p.areStored(t.folders) || store.MarkOutdated() != nil {
+	if !p.HasMirror() || !p.areStored(t.folders) || store.MarkOutdated() != nil {
 		p.unstored = err
 		return err
 	}
 	if !wasOutdated {
-		p.cfg.Logger.Warn("The policies of the API server are in force, but cannot be stored; trying again", "error", err)
+		p.Logger.Warn("The policies of the API server are in force, but cannot be stored; trying again", "error", err)
 	}
 	return nil
 }
@@ -39,7 +39,7 @@ func (p *Pipeline) areStored(folders *Batch) bool {
 		return true
 	}
 
-	store := p.cfg.Store
+	store := p.disk
 	index := *store.Index()
 	hadPolicies := len(index.API) > 0
 	index.API = map[string]*lastgood.File{}
@@ -49,13 +49,13 @@ func (p *Pipeline) areStored(folders *Batch) bool {
 		return false
 	}
 
-	hasNothing := len(p.cfg.Folders) == 0 && len(index.API) == 0 && !hadPolicies
+	hasNothing := len(p.dirs) == 0 && len(index.API) == 0 && !hadPolicies
 	return hasNothing || store.Is(&index)
 }
 
 // write stores a change. If only objects of the API server change, the rest of the index is not written.
 func (p *Pipeline) write(t transaction, keys []string, sharedWorkloads, sharedBefore map[string]string) error {
-	store := p.cfg.Store
+	store := p.disk
 	entries, err := p.server.store(t.server, store)
 	if err != nil {
 		return err
@@ -75,7 +75,7 @@ func (p *Pipeline) write(t transaction, keys []string, sharedWorkloads, sharedBe
 	maps.Copy(shared, sharedWorkloads)
 
 	known := index.Sources[source.Kubernetes]
-	index.Boot = p.cfg.Boot
+	index.Boot = p.Boot
 	index.Keys = keys
 	index.Shared = shared
 	index.Sources = map[string]*lastgood.Source{}
@@ -84,7 +84,7 @@ func (p *Pipeline) write(t transaction, keys []string, sharedWorkloads, sharedBe
 		return err
 	}
 
-	if p.cfg.Kinds != nil {
+	if p.HasMirror() {
 		if known == nil || !known.Unknown.Equal(t.unknown) || len(entries) > 0 {
 			known = known.With(entries)
 			known.Unknown = t.unknown

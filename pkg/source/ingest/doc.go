@@ -18,8 +18,9 @@
 //
 // # Neighbours
 //
-// pkg/k8s calls the methods of objects.Sink. pkg/source/filesource reads folders, and owns the Pipeline
-// and its lock; its Load merges all objects at once, and is the reference for the tests.
+// pkg/source/cell makes the Pipeline, and other modules ask it what is in force or lost. pkg/k8s calls the methods of
+// objects.Sink. pkg/source/filesource opens it with the stored versions of the folders, and calls Commit and Follow.
+// Merge in offline/folder merges all objects at once, and is the reference for the tests.
 //
 // # Rules
 //
@@ -29,6 +30,7 @@
 //   - For the API server, the disk is a cache. If a write fails, the cache is marked as outdated, and
 //     the change comes into force all the same.
 //   - A change waits for its prefixes without a limit. Other changes pass it unless they depend on it.
+//   - A reference to an unknown object is a warning. So is an address that a Pod cannot own; the rest of it counts.
 //   - A pod of the API server waits for its Namespace, without whose labels it could escape a policy.
 //   - A server that leaves its slice keeps its rights while it drains (draining.go).
 //   - Only a refused object without a closed form keeps its last good version.

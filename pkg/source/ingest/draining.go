@@ -43,7 +43,7 @@ type servers struct {
 	changed   chan struct{}
 }
 
-// serversFile is the content of Config.ServersFile. It has the listed addresses too, because one may leave while no agent runs.
+// serversFile is the content of the file at serversPath. It has the listed addresses too, because one may leave while no agent runs.
 type serversFile struct {
 	Version  int                              `json:"version"`
 	Boot     string                           `json:"boot"`
@@ -141,16 +141,16 @@ func (w *workloads) setServers(service string, next map[netip.Addr]server) {
 // loadServers lets addresses drain, beginning with those that the last agent knew.
 func (p *Pipeline) loadServers() {
 	var file serversFile
-	if damage := atomicfile.Load(p.cfg.ServersFile, func(text []byte) error { return json.Unmarshal(text, &file) }); damage != nil {
-		p.cfg.Logger.Warn("Connections to servers that have left their Service are cut", "error", damage)
+	if damage := atomicfile.Load(p.serversPath, func(text []byte) error { return json.Unmarshal(text, &file) }); damage != nil {
+		p.Logger.Warn("Connections to servers that have left their Service are cut", "error", damage)
 		file = serversFile{}
 	}
-	if file.Boot != p.cfg.Boot {
+	if file.Boot != p.Boot {
 		file.Services = nil
 	}
 
 	w := p.workloads
-	w.servers = servers{byService: map[string]map[netip.Addr]server{}, now: p.cfg.Now, changed: make(chan struct{}, 1)}
+	w.servers = servers{byService: map[string]map[netip.Addr]server{}, now: p.Now, changed: make(chan struct{}, 1)}
 	for service, known := range file.Services {
 		w.setServers(service, known)
 		w.markService(service)
@@ -162,7 +162,7 @@ func (p *Pipeline) saveServers() {
 	w := p.workloads
 	w.mu.Lock()
 	unsaved := w.servers.unsaved
-	file := serversFile{Version: 1, Boot: p.cfg.Boot, Services: maps.Clone(w.servers.byService)}
+	file := serversFile{Version: 1, Boot: p.Boot, Services: maps.Clone(w.servers.byService)}
 	w.servers.unsaved = false
 	w.mu.Unlock()
 	if !unsaved {
@@ -171,11 +171,11 @@ func (p *Pipeline) saveServers() {
 
 	text, err := json.Marshal(file)
 	if err == nil {
-		err = atomicfile.Write(p.cfg.ServersFile, text, 0o600)
+		err = atomicfile.Write(p.serversPath, text, 0o600)
 	}
 	if err != nil {
-		_ = os.Remove(p.cfg.ServersFile) // it would give an address its former rights back
-		p.cfg.Logger.Warn("The next agent will cut the connections to servers that have left their Service", "error", err)
+		_ = os.Remove(p.serversPath) // it would give an address its former rights back
+		p.Logger.Warn("The next agent will cut the connections to servers that have left their Service", "error", err)
 	}
 }
 
@@ -218,10 +218,10 @@ func (w *workloads) drainingAddresses() (addresses []netip.Addr) {
 
 // endDrains looks at the connections once. Those that began after an address had left do not prolong its rights.
 func (p *Pipeline) endDrains(oldest OldestConnections) {
-	now := p.cfg.Now()
+	now := p.Now()
 	began, err := oldest(p.workloads.drainingAddresses())
 	if err != nil {
-		p.cfg.Logger.Warn("Connections to servers that have left their Service may be cut", "error", err)
+		p.Logger.Warn("Connections to servers that have left their Service may be cut", "error", err)
 	}
 
 	isOver := func(a netip.Addr, s server) bool {
@@ -246,6 +246,6 @@ func (p *Pipeline) endDrains(oldest OldestConnections) {
 	}
 	w.mu.Unlock()
 	if hasEnded {
-		p.cfg.Retry()
+		p.retry()
 	}
 }

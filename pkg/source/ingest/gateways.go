@@ -13,8 +13,8 @@ const gatewaySource = source.Kubernetes + "/" + egress.Kind
 // storedGateways returns the entries of the index for these policies, by path. With the feature
 // off there are none, so the next commit drops them.
 func (p *Pipeline) storedGateways() map[string]*lastgood.File {
-	stored := p.cfg.Store.Index().Sources[gatewaySource]
-	if stored == nil || !p.cfg.Options.EgressGateway {
+	stored := p.disk.Index().Sources[gatewaySource]
+	if stored == nil || !p.Options.EgressGateway {
 		return nil
 	}
 	return stored.Files

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
@@ -14,14 +13,22 @@ import (
 	"github.com/weirnet/weir/pkg/workload"
 )
 
-// Identities makes filtered label keys count for the identities of pods; see filesource.Identities.
+// Identities makes filtered label keys count for the identities of pods; see
+// pkg/endpoint/relabel. Lists of keys are sorted.
 type Identities interface {
+	// Restored reports whether pods of the last agent are running.
 	Restored() bool
+	// Assume makes the keys count for pods that come or change; the others keep their
+	// identities. It is never called after Want.
 	Assume(keys []string)
+	// Want gives all pods exactly these keys, once the kernel has the present policies.
 	Want(keys []string) (wait func(context.Context) error)
 }
 
-// The longest waits for the identities. Only a commit holds the owner's lock meanwhile.
+// SetIdentities sets the receiver of the keys that policies name. Call it before Open.
+func (p *Pipeline) SetIdentities(ids Identities) { p.keys.ids = ids }
+
+// The longest waits for the identities. Only a commit holds the lock meanwhile.
 const (
 	keysFirst = 400 * time.Millisecond // of the first commit that needs the keys
 	keysAgain = 10 * time.Millisecond  // of later commits
@@ -60,7 +67,7 @@ type keyState struct {
 	ids      Identities // nil: there are none
 	current  []string   // that all identities have
 	wanted   []string   // that they have or are getting
-	requests int        // that wait without the owner's lock
+	requests int        // that wait without the lock
 }
 
 func union(a, b []string) []string {
@@ -154,17 +161,24 @@ func (p *Pipeline) gainKeys(keys []string, changed []*policytypes.Policy, lostBe
 // allKnown reports whether each source has known objects in force, or is recorded as unknown, so
 // that new pods are refused.
 func (p *Pipeline) allKnown() bool {
-	index := p.cfg.Store.Index()
-	if p.cfg.Kinds != nil && p.server.unknown.IsZero() && index.Sources[source.Kubernetes] == nil {
+	index := p.disk.Index()
+	if p.HasMirror() && p.server.unknown.IsZero() && index.Sources[source.Kubernetes] == nil {
 		return false
 	}
 	unrecorded := func(dir string) bool { return p.folders.Unknown[dir].IsZero() && index.Sources[dir] == nil }
-	return !slices.ContainsFunc(p.cfg.Folders, unrecorded)
+	return !slices.ContainsFunc(p.dirs, unrecorded)
+}
+
+// HoldsBack reports whether changes wait for label keys or prefixes. It takes the lock.
+func (p *Pipeline) HoldsBack() bool {
+	p.Lock()
+	defer p.Unlock()
+	return p.Waiting() != nil
 }
 
 // RetryWhileWaiting repeats a change while it fails because keys or prefixes are on their way, for at
-// most keysWait. It releases the owner's lock between the attempts.
-func (p *Pipeline) RetryWhileWaiting(lock sync.Locker, change func() error) error {
+// most keysWait. It releases the lock between the attempts.
+func (p *Pipeline) RetryWhileWaiting(change func() error) error {
 	for end := time.Now().Add(keysWait); ; {
 		err := change()
 		wait := waitOf(err)
@@ -172,14 +186,14 @@ func (p *Pipeline) RetryWhileWaiting(lock sync.Locker, change func() error) erro
 			return err
 		}
 		if time.Now().After(end) {
-			p.cfg.Retry() // so that the status forgets the change
+			p.retry() // so that the status forgets the change
 			return err
 		}
 
 		p.keys.requests++
-		lock.Unlock()
+		p.Unlock()
 		_ = within(time.Second, wait) // the next attempt has the result
-		lock.Lock()
+		p.Lock()
 		p.keys.requests--
 	}
 }

@@ -43,8 +43,17 @@ func (l Lost) Selects(ls labels.LabelArray) bool {
 	return l.all || slices.ContainsFunc(l.subjects, func(s labels.Selector) bool { return s.Matches(ls) })
 }
 
-// Lost returns the lost objects. It never waits.
-func (p *Pipeline) Lost() []Lost {
+// Lost returns an object that cannot be read and may select pods with these labels. It never waits.
+func (p *Pipeline) Lost(ls labels.LabelArray) (Lost, bool) {
+	for _, l := range p.allLost() {
+		if l.Selects(ls) {
+			return l, true
+		}
+	}
+	return Lost{}, false
+}
+
+func (p *Pipeline) allLost() []Lost {
 	if list := p.lost.Load(); list != nil {
 		return *list
 	}
@@ -66,7 +75,7 @@ func (p *Pipeline) findLost(folders *Batch, server map[string]*storedObject, ser
 		}
 	}
 
-	for _, dir := range p.cfg.Folders {
+	for _, dir := range p.dirs {
 		unknown(dir, folders.Unknown[dir])
 	}
 	for _, v := range folders.Lost {
@@ -103,10 +112,10 @@ func (p *Pipeline) lostOf(v LostVersion) (out []Lost) {
 // beginRecovery returns the objects that are no longer lost. They still count as lost until endRecovery,
 // when their policies are in force.
 func (p *Pipeline) beginRecovery(lost []Lost) (found []Lost) {
-	found = slices.DeleteFunc(slices.Clone(p.Lost()), func(l Lost) bool {
+	found = slices.DeleteFunc(slices.Clone(p.allLost()), func(l Lost) bool {
 		return slices.ContainsFunc(lost, func(o Lost) bool { return o.Object == l.Object && o.File == l.File })
 	})
-	p.newStatus = p.newStatus || len(found) > 0 || len(lost) != len(p.Lost())
+	p.newStatus = p.newStatus || len(found) > 0 || len(lost) != len(p.allLost())
 	p.lost.Store(new(slices.Concat(found, lost)))
 	return found
 }
@@ -121,8 +130,8 @@ func (p *Pipeline) endRecovery(found, lost []Lost) {
 	}
 	p.complete.Store(complete)
 
-	if len(found) > 0 {
-		p.cfg.BuildAgain(func(ls labels.LabelArray) bool {
+	if len(found) > 0 && p.pods != nil {
+		p.pods.BuildAgain(func(ls labels.LabelArray) bool {
 			return slices.ContainsFunc(found, func(l Lost) bool { return l.Selects(ls) })
 		})
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/weirnet/weir/pkg/source/objects"
 )
 
-// prefixesFirst is how long a commit keeps the owner's lock for the prefixes of a change. After
+// prefixesFirst is how long a commit keeps the lock for the prefixes of a change. After
 // that, the change waits in the background, and others can pass it.
 const prefixesFirst = time.Second
 
@@ -41,16 +41,16 @@ func (e *PrefixError) concerns(o *objects.Object) bool {
 }
 
 func (p *Pipeline) holdPrefixes(changed []*policytypes.Policy) (release, cancel func()) {
-	if repository, ok := p.cfg.Repository.(placingRepository); ok {
+	if repository, ok := p.Repository.(placingRepository); ok {
 		return repository.Hold(changed)
 	}
-	release = p.cfg.Repository.HoldPrefixes(changed)
+	release = p.Repository.HoldPrefixes(changed)
 	return release, release
 }
 
 // awaitPrefixes returns nil once the staged policies may come into force; otherwise it sets p.late.
 func (p *Pipeline) awaitPrefixes(delta map[string]versions) error {
-	repository, ok := p.cfg.Repository.(placingRepository)
+	repository, ok := p.Repository.(placingRepository)
 	if !ok {
 		return nil
 	}
@@ -76,7 +76,7 @@ func (p *Pipeline) awaitPrefixes(delta map[string]versions) error {
 		if !p.wasLate {
 			go func() {
 				_ = wait(context.Background()) // only a context can make it fail
-				p.cfg.Retry()
+				p.retry()
 			}()
 		}
 	}

@@ -45,7 +45,7 @@ func (p *Pipeline) renewBlockers() {
 	}
 
 	// Only a kubelet repeats a refused ADD.
-	if p.late != nil && p.cfg.Kinds != nil {
+	if p.late != nil && p.HasMirror() {
 		for id, v := range p.late.changes {
 			list = append(list, blocker{
 				object:   objectName(id),

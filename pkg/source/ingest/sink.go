@@ -102,7 +102,7 @@ func (p *Pipeline) receive(change func(put func(kind, key string, text *string))
 		case text == nil:
 			unstored[kind+"/"+key] = nil
 		default:
-			unstored[kind+"/"+key] = objects.FromServerJSON(kind, key, *text, p.cfg.Options)
+			unstored[kind+"/"+key] = objects.FromServerJSON(kind, key, *text, p.Options)
 		}
 	})
 	in.mu.Unlock()
@@ -136,7 +136,7 @@ func (in *inbox) hasChanges() bool {
 
 // Convert implements objects.Sink.
 func (p *Pipeline) Convert(object runtime.Object) *objects.Object {
-	return objects.FromServer(object, p.cfg.Options)
+	return objects.FromServer(object, p.Options)
 }
 
 // Replace implements objects.Sink.

@@ -18,10 +18,11 @@ import (
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/source/objects"
 	"github.com/weirnet/weir/pkg/util/atomicfile"
+	build "github.com/weirnet/weir/pkg/version"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
-// snapshot guards Config.SnapshotFile, from which an agent starts while the API server is away.
+// snapshot guards the file at snapshotPath, from which an agent starts while the API server is away.
 //
 // Objects that are older than the kernel's maps could give a reused address its former identity, or bring removed
 // backends back. So the file exists only while it has all that the server has sent: the next change removes it first.
@@ -82,28 +83,39 @@ func (p *Pipeline) beginChange() (end func()) {
 	s := &p.snapshot
 	s.mu.Lock()
 	s.stamp = ""
-	if !s.isRemoved && p.cfg.SnapshotFile != "" {
+	if !s.isRemoved && p.snapshotPath != "" {
 		s.isRemoved = true
-		if err := os.Remove(p.cfg.SnapshotFile); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			p.cfg.Logger.Error("The outdated objects of the API server cannot be removed; remove that file before the next start", "error", err)
+		if err := os.Remove(p.snapshotPath); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			p.Logger.Error("The outdated objects of the API server cannot be removed; remove that file before the next start", "error", err)
 		}
 	}
 	return s.mu.Unlock
 }
 
+// stamp ties a snapshot to this build, whose Go types it has, to the kernel's maps, and to the mirror's record.
+func (p *Pipeline) stamp(record string) string {
+	return build.String() + "\n" + p.Boot + "\n" + record
+}
+
 // SaveSnapshot writes the objects of the API server for the next agent, unless it has tried that since their
-// last change. That agent must give the same stamp. It may be called at any time after the pipeline has got all kinds.
-func (p *Pipeline) SaveSnapshot(stamp string) error {
-	s := &p.snapshot
+// last change. record must change whenever an agent of any release has read the server. It may be called at any time,
+// and does nothing before the first Commit.
+func (p *Pipeline) SaveSnapshot(record string) {
+	if isSynced, _ := p.Tables.Synced(p.Tables.DB.ReadTxn()); !isSynced {
+		return
+	}
+	s, stamp := &p.snapshot, p.stamp(record)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stamp == stamp {
-		return nil
+		return
 	}
 
 	s.stamp = stamp
 	s.isRemoved = false
-	return atomicfile.Stream(p.cfg.SnapshotFile, 0o600, func(w io.Writer) error { return p.encodeSnapshot(w, stamp) })
+	if err := atomicfile.Stream(p.snapshotPath, 0o600, func(w io.Writer) error { return p.encodeSnapshot(w, stamp) }); err != nil {
+		p.Logger.Warn("The next agent cannot start without the API server", "error", err)
+	}
 }
 
 // encodeSnapshot writes one object at a time, because the whole text can be larger than the agent's heap.
@@ -145,21 +157,22 @@ func (w *workloads) serverObjects() (all []*objects.Object) {
 	return all
 }
 
-// RestoreSnapshot takes the objects that the last agent has saved with this stamp, as if the API server had listed
-// them. It reports false if there are none, or if the server has sent any. It may be called at any time.
-func (p *Pipeline) RestoreSnapshot(stamp string) (restored bool, err error) {
-	s := &p.snapshot
+// RestoreSnapshot takes the objects that the last agent has saved with this record, as if the API server had listed
+// them. It reports false if there are none, or if the server has sent any. It may be called at any time after Open.
+func (p *Pipeline) RestoreSnapshot(record string) bool {
+	s, stamp := &p.snapshot, p.stamp(record)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.isRemoved {
-		return false, nil
+		return false
 	}
 
-	head, rows, err := readSnapshot(p.cfg.SnapshotFile, stamp)
+	head, rows, err := readSnapshot(p.snapshotPath, stamp)
 	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
+		return false
 	} else if err != nil {
-		return false, fmt.Errorf("%s: %w", p.cfg.SnapshotFile, err)
+		p.Logger.Warn("The objects that the last agent knew cannot be used, so the start waits for the API server", "error", fmt.Errorf("%s: %w", p.snapshotPath, err))
+		return false
 	}
 
 	var all []source.Kind
@@ -170,7 +183,8 @@ func (p *Pipeline) RestoreSnapshot(stamp string) (restored bool, err error) {
 	p.updateWorkloads(func(w *workloads) { w.fromServer(rows) })
 	s.stamp = stamp
 	s.wasComplete.Store(head.Complete)
-	return true, nil
+	p.Logger.Warn("The API server is away; starting with the objects that the last agent knew")
+	return true
 }
 
 func readSnapshot(path, stamp string) (head snapshotHead, rows map[string]*objects.Object, err error) {

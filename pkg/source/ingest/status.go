@@ -164,7 +164,7 @@ func (p *Pipeline) ServerStatus() source.Folder {
 	})
 
 	var problems []string
-	for _, k := range p.cfg.Kinds() {
+	for _, k := range p.Mirror.Kinds() {
 		f := source.File{Path: source.Kubernetes + "/" + k.Name, State: source.StateGood}
 		if k.Problem != "" {
 			f.State, f.Since = source.StateHeld, k.Since
@@ -259,4 +259,24 @@ func (w *workloads) nodeConflict(o *objects.Object) (health.Warning, bool) {
 		}
 	}
 	return health.Warning{}, false
+}
+
+// LostWarnings names each lost object, and the pods that it may select.
+func (p *Pipeline) LostWarnings() (out []health.Warning) {
+	for _, l := range p.allLost() {
+		w := health.Warning{Subject: l.Object, Breaks: health.BreaksEnforcement, Since: l.Since}
+		pods := "none"
+		if p.pods != nil {
+			if list := p.pods.Select(l.Selects); len(list) > 0 {
+				pods = FirstOf(list)
+			}
+		}
+		w.Text = fmt.Sprintf("%s; pods that it may select keep their present policy, and new ones are refused; such pods on this node: %s", l, pods)
+		w.Next = "correct " + l.File + "; once the folder holds all intended objects: weir source accept " + l.Source
+		if l.Source == "" {
+			w.Next = "apply it again: weir policy apply FILE; or delete it: weir policy delete " + l.Object
+		}
+		out = append(out, w)
+	}
+	return out
 }

@@ -2,6 +2,7 @@ package ingest
 
 import (
 	"maps"
+	"path/filepath"
 	"slices"
 )
 
@@ -40,21 +41,23 @@ func (p *Pipeline) reportChanges(entries []trailEntry) {
 	for _, file := range slices.Sorted(maps.Keys(byFile)) {
 		c := byFile[file]
 		c.File = file
-		c.Revision = p.cfg.Repository.Revision()
+		c.Revision = p.Repository.Revision()
 		slices.Sort(c.Put)
 		slices.Sort(c.Gone)
-		p.cfg.Trail(c)
+		if file == "" || filepath.Dir(file) != filepath.Dir(p.disk.APIPath("")) { // the API itself reports the changes that come through it
+			p.Trail(c)
+		}
 	}
 }
 
 // reportStart reports all objects as one Change.
 func (p *Pipeline) reportStart(entries []trailEntry) {
-	c := Change{Start: true, Revision: p.cfg.Repository.Revision()}
+	c := Change{Start: true, Revision: p.Repository.Revision()}
 	for _, e := range entries {
 		if !e.gone {
 			c.Put = append(c.Put, e.object)
 		}
 	}
 	slices.Sort(c.Put)
-	p.cfg.Trail(c)
+	p.Trail(c)
 }

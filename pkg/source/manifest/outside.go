@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
-	"path/filepath"
 
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/types"
@@ -64,21 +63,4 @@ func Outside(path string) ([]OutsideHost, error) {
 		hosts = append(hosts, host)
 	}
 	return hosts, nil
-}
-
-// OutsideAddrs returns the addresses of a host in lab/outside.yaml of the folders; none if
-// no host has the name.
-func OutsideAddrs(dirs []string, name string) ([]netip.Addr, error) {
-	for _, dir := range dirs {
-		hosts, err := Outside(filepath.Join(dir, "lab", labMark))
-		if err != nil {
-			return nil, err
-		}
-		for _, h := range hosts {
-			if h.Name == name {
-				return h.Addrs, nil
-			}
-		}
-	}
-	return nil, nil
 }
