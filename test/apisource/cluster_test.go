@@ -212,10 +212,8 @@ func (c *cluster) crashInOutage() {
 func (c *cluster) await(what string, ok func() bool) {
 	c.t.Helper()
 	begun := time.Now()
-	for ; !ok(); time.Sleep(20 * time.Millisecond) {
-		if time.Since(begun) > patience {
-			c.t.Fatalf("%s: not within %s; the status is:\n%s", what, patience, c.status())
-		}
+	if !box.Soon(patience, 20*time.Millisecond, ok) {
+		c.t.Fatalf("%s: not within %s; the status is:\n%s", what, patience, c.status())
 	}
 	c.t.Logf("%6d ms  %s", time.Since(begun).Milliseconds(), what)
 }

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/lab"
@@ -258,18 +257,6 @@ func (b *Box) InForce(policies int) {
 		rev, err := b.Agent.PolicyRevision(b.t.Context())
 		return err == nil && rev.Revision >= list.Revision && rev.Realized >= rev.Revision
 	})
-}
-
-// Eventually waits up to a minute for a condition.
-func (b *Box) Eventually(what string, ok func() bool) {
-	b.t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	for !ok() {
-		if time.Now().After(deadline) {
-			b.t.Fatalf("%s: not within a minute", what)
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
 }
 
 // LogTail returns the last lines of the agent's log.

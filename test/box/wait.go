@@ -44,6 +44,14 @@ func Await(t testing.TB, check func() error) {
 	}
 }
 
+// Eventually is Await for a condition without an error.
+func (b *Box) Eventually(what string, ok func() bool) {
+	b.t.Helper()
+	if !Soon(time.Minute, 20*time.Millisecond, ok) {
+		b.t.Fatalf("%s: not within a minute", what)
+	}
+}
+
 // Scaled multiplies a time limit by WEIR_TIMEOUT_FACTOR.
 func Scaled(limit time.Duration) time.Duration {
 	factor, _ := strconv.Atoi(os.Getenv("WEIR_TIMEOUT_FACTOR"))

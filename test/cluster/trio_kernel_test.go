@@ -82,8 +82,8 @@ func TestServicesOnThreeNodes(t *testing.T) {
 // until waits for a condition, long enough for an overloaded machine.
 func (x *trio) until(what string, ok func() bool) {
 	x.t.Helper()
-	for limit := time.Now().Add(time.Minute); !ok(); time.Sleep(20 * time.Millisecond) {
-		require.True(x.t, time.Now().Before(limit), "%s; warnings: %s", what, warnings(x.t, x.n1))
+	if !box.Soon(time.Minute, 20*time.Millisecond, ok) {
+		x.t.Fatalf("%s; warnings: %s", what, warnings(x.t, x.n1))
 	}
 }
 

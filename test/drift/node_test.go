@@ -84,14 +84,7 @@ func (n *node) log() string {
 }
 
 // soon polls a condition for a minute at most.
-func soon(ok func() bool) bool {
-	for began := time.Now(); !ok(); time.Sleep(5*time.Millisecond + time.Since(began)/50) {
-		if time.Since(began) > time.Minute {
-			return false
-		}
-	}
-	return true
-}
+func soon(ok func() bool) bool { return box.Soon(time.Minute, 10*time.Millisecond, ok) }
 
 func (n *node) until(what string, ok func() bool) {
 	n.t.Helper()

@@ -88,9 +88,7 @@ func startSite(t *testing.T, env *testutils.Env) *site {
 
 func await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(2 * time.Minute); !ok(); time.Sleep(100 * time.Millisecond) {
-		require.True(t, time.Now().Before(end), "waited in vain for: %s", what)
-	}
+	require.True(t, box.Soon(2*time.Minute, 100*time.Millisecond, ok), "waited in vain for: %s", what)
 }
 
 // weir runs the command against the node, and returns its standard output.

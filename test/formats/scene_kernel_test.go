@@ -307,18 +307,17 @@ func (s *scene) read(path string) []byte {
 // await returns the first result of get that has all the words.
 func (s *scene) await(what string, get func() []byte, words ...string) []byte {
 	const patience = 2 * time.Minute // a speaker is overdue after one
-	for limit := time.Now().Add(patience); ; time.Sleep(200 * time.Millisecond) {
-		text, complete := get(), true
-		for _, word := range words {
-			complete = complete && bytes.Contains(text, []byte(word))
-		}
-		if complete {
-			return text
-		}
-		if time.Now().After(limit) {
-			s.t.Fatalf("%s lacks one of %q:\n%s\n%s", what, words, text, apiserver.Tail(s.node.LogFile()))
-		}
+
+	var text []byte
+	isMissing := func(word string) bool { return !bytes.Contains(text, []byte(word)) }
+	isComplete := func() bool {
+		text = get()
+		return !slices.ContainsFunc(words, isMissing)
 	}
+	if !box.Soon(patience, 200*time.Millisecond, isComplete) {
+		s.t.Fatalf("%s lacks one of %q:\n%s\n%s", what, words, text, apiserver.Tail(s.node.LogFile()))
+	}
+	return text
 }
 
 // rebootWithoutAPIServer removes the pins of the first node, which then enforces its stored host policy.

@@ -40,16 +40,17 @@ func background(t *testing.T, ns lab.Netns, program string, args ...string) proc
 // before each look.
 func (p process) await(pattern string, prods ...func()) string {
 	p.t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
+	var text, found []byte
+	box.Soon(2*time.Minute, 100*time.Millisecond, func() bool {
 		for _, prod := range prods {
 			prod()
 		}
-		text, _ := os.ReadFile(p.output)
-		if found := regexp.MustCompile(pattern).Find(text); found != nil {
-			return string(found)
-		}
-		require.True(p.t, time.Now().Before(deadline), "no %q in:\n%s", pattern, text)
-	}
+		text, _ = os.ReadFile(p.output)
+		found = regexp.MustCompile(pattern).Find(text)
+		return found != nil
+	})
+	require.NotNil(p.t, found, "no %q in:\n%s", pattern, text)
+	return string(found)
 }
 
 // url returns the address that weir ui has printed.

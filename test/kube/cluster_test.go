@@ -22,6 +22,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
@@ -218,12 +219,12 @@ func (c *cluster) must(script string) string {
 // eventually repeats a script until it succeeds.
 func (c *cluster) eventually(script string) {
 	c.t.Helper()
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(2 * time.Second) {
-		if _, err := c.try(script); err == nil {
-			return
-		}
-	}
-	c.must(script)
+	var out string
+	err := box.Poll(patience, 2*time.Second, func() (err error) {
+		out, err = c.try(script)
+		return err
+	})
+	require.NoError(c.t, err, "%s\n%s", script, out)
 }
 
 // commands returns the first block of commands below a heading of a page.

@@ -194,12 +194,12 @@ func connect(t testing.TB, from lab.Netns, network string, to netip.AddrPort) ne
 
 func eventually(t testing.TB, try func() error) {
 	t.Helper()
-	require.EventuallyWithT(t, func(t *assert.CollectT) { assert.NoError(t, try()) }, patience, 10*time.Millisecond)
+	require.NoError(t, box.Poll(patience, 10*time.Millisecond, try))
 }
 
 func until(t testing.TB, what string, holds func() bool) {
 	t.Helper()
-	require.Eventually(t, holds, patience, 20*time.Millisecond, what)
+	require.True(t, box.Soon(patience, 20*time.Millisecond, holds), what)
 }
 
 // sh runs a script in a namespace and returns its output. The script must succeed.

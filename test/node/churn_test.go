@@ -35,21 +35,18 @@ func quiet(t *testing.T, b *box.Box) (s stock) {
 // settles waits up to five seconds until the counts are those from before.
 func settles(t *testing.T, b *box.Box, before stock, when string) {
 	t.Helper()
-	var left string
-	for end := time.Now().Add(5 * time.Second); ; time.Sleep(50 * time.Millisecond) {
+	err := box.Poll(5*time.Second, 50*time.Millisecond, func() error {
 		now, err := take(t, b)
-		if err == nil {
-			diff := now.Differs(before)
-			if len(diff) == 0 {
-				return
-			}
-			left = strings.Join(diff, "; ")
-		} else {
-			left = err.Error()
+		if err != nil {
+			return err
 		}
-		if time.Now().After(end) {
-			t.Fatalf("%s, five seconds later: %s", when, left)
+		if diff := now.Differs(before); len(diff) > 0 {
+			return errors.New(strings.Join(diff, "; "))
 		}
+		return nil
+	})
+	if err != nil {
+		t.Fatalf("%s, five seconds later: %v", when, err)
 	}
 }
 

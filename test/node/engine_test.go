@@ -23,10 +23,8 @@ import (
 // soon waits as long as a change of labels or policies may take to be in force.
 func soon(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(5 * time.Second); !ok(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: not within 5 seconds", what)
-		}
+	if !box.Soon(5*time.Second, 20*time.Millisecond, ok) {
+		t.Fatalf("%s: not within 5 seconds", what)
 	}
 }
 

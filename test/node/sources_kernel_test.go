@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -150,17 +151,14 @@ func held(t *testing.T, b *box.Box, when, code, word string) {
 
 func isWell(t *testing.T, b *box.Box, when string) {
 	t.Helper()
-	var out string
-	deadline := time.Now().Add(15 * time.Second)
-	for {
-		var rc int
-		if rc, out = weirIn(t, b, "status"); rc == 0 && !strings.Contains(out, "source-") {
-			return
+	err := box.Poll(15*time.Second, 50*time.Millisecond, func() error {
+		if rc, out := weirIn(t, b, "status"); rc != 0 || strings.Contains(out, "source-") {
+			return errors.New(out)
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: not well: %s", when, out)
-		}
-		time.Sleep(50 * time.Millisecond)
+		return nil
+	})
+	if err != nil {
+		t.Fatalf("%s: not well: %v", when, err)
 	}
 }
 

@@ -90,9 +90,7 @@ func (m *machine) until(script string) {
 
 func (m *machine) eventually(what string, ok func() bool) {
 	m.t.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(100 * time.Millisecond) {
-		require.True(m.t, time.Now().Before(end), "not in time: %s", what)
-	}
+	require.True(m.t, box.Soon(patience, 100*time.Millisecond, ok), "not in time: %s", what)
 }
 
 func (m *machine) read(name string) string {

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -15,7 +16,6 @@ import (
 	"time"
 
 	"github.com/mdlayher/packet"
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
@@ -155,7 +155,12 @@ func (k *speakerSite) getService(name string) (s lbconfig.Service) {
 
 func (k *speakerSite) awaitText(pattern string, get func() string) {
 	k.Helper()
-	require.EventuallyWithT(k, func(t *assert.CollectT) { assert.Regexp(t, pattern, get()) }, 6*patience, 100*time.Millisecond)
+	var text string
+	box.Soon(6*patience, 100*time.Millisecond, func() bool {
+		text = get()
+		return regexp.MustCompile(pattern).MatchString(text)
+	})
+	require.Regexp(k, pattern, text)
 }
 
 func (k *speakerSite) awaitObject(path, pattern string) {

@@ -166,11 +166,7 @@ func (u *usual) fails(c *cluster, err error, text string) { assert.ErrorContains
 func (u *usual) dropped(c *cluster, err error) { u.fails(c, err, "timeout") }
 
 func (u *usual) soon(c *cluster, try func() error) {
-	err := try()
-	for limit := time.Now().Add(20 * time.Second); err != nil && time.Now().Before(limit); err = try() {
-		time.Sleep(100 * time.Millisecond)
-	}
-	u.passes(c, err)
+	u.passes(c, box.Poll(20*time.Second, 100*time.Millisecond, try))
 }
 
 func (u *usual) says(c *cluster, command string, texts ...string) {

@@ -192,10 +192,7 @@ func (w *twin) indexOf(m mode) int {
 
 func await(t *testing.T, what string, check func() error) {
 	t.Helper()
-	for limit, err := time.Now().Add(2*time.Minute), check(); err != nil; err = check() {
-		require.True(t, time.Now().Before(limit), "waiting for %s: %v", what, err)
-		time.Sleep(50 * time.Millisecond)
-	}
+	require.NoError(t, box.Poll(2*time.Minute, 50*time.Millisecond, check), "waiting for %s", what)
 }
 
 // batches splits a round whose pools would leave the idle scenarios too few file descriptors.

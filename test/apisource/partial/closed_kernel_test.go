@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
@@ -142,7 +141,12 @@ func (n node) weir(args ...string) string {
 
 func (n node) await(part string, get func() string) {
 	n.t.Helper()
-	require.EventuallyWithT(n.t, func(t *assert.CollectT) { assert.Contains(t, get(), part) }, time.Minute, 100*time.Millisecond)
+	var text string
+	box.Soon(time.Minute, 100*time.Millisecond, func() bool {
+		text = get()
+		return strings.Contains(text, part)
+	})
+	require.Contains(n.t, text, part)
 }
 
 func (n node) awaitStatus(part string) {
