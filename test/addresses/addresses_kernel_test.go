@@ -39,12 +39,6 @@ func reboot(t *testing.T, b *box.Box) {
 	}
 }
 
-func restart(t *testing.T, b *box.Box, flags ...string) {
-	require.NoError(t, b.KillAgent())
-	b.Record.AgentArgs = append(b.Record.AgentArgs, flags...)
-	require.NoError(t, b.StartReady(box.WaitReady))
-}
-
 func TestAfterARebootNoPodHasTheRightsOfAnother(t *testing.T) {
 	env := testutils.Kernel(t, testutils.Tool("nft"))
 	c := box.StartCluster(t, box.Options{BPFRoot: env.BPFRoot, Files: shop}, lab.NodeSpecs(2), lab.Pod{Namespace: "t", Name: "db", Node: "n1", Ports: []lab.Port{web}},
@@ -81,7 +75,7 @@ func TestAddressesWithAnAPIServer(t *testing.T) {
 		do(http.MethodPatch, "/pods/"+p.Name+"/status", fmt.Sprintf("status: {phase: %s, podIP: %q, podIPs: [{ip: %[2]q}, {ip: %q}]}", phase, p.Addresses[0], p.Addresses[1]))
 	}
 	do(http.MethodPatch, "", "metadata: {labels: {weir.dev/allow-ips: 'true'}}")
-	restart(t, b, "--kubeconfig="+api.Admin)
+	b.Restart(t, "--kubeconfig="+api.Admin)
 	var pods []*lab.AttachedPod
 	for i := range 5 {
 		pods = append(pods, b.Add(schedule(fmt.Sprint("p", i))))
@@ -107,7 +101,7 @@ func TestAddressesWithAnAPIServer(t *testing.T) {
 	t.Run("pods of a former prefix are named and evicted", func(t *testing.T) {
 		out, _ := b.Weir(t, "status")
 		require.NotContains(t, out, "pod-outside-pool")
-		restart(t, b, "--ipv4-pool=10.79.0.0/24", "--ipv6-pool=fd00:78::/120")
+		b.Restart(t, "--ipv4-pool=10.79.0.0/24", "--ipv6-pool=fd00:78::/120")
 		out, code := b.Weir(t, "status")
 		require.Equal(t, 1, code)
 		require.Regexp(t, "pod-outside-pool: .*default/heir", out)

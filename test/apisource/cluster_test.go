@@ -77,10 +77,9 @@ type cluster struct {
 }
 
 func startCluster(t *testing.T, env *testutils.Env) *cluster {
-	c := &cluster{t: t, api: apiserver.Start(t, apiserver.Options{Netns: env.Path()})}
-	specs := lab.NodeSpecs(2)
-	folder := map[string]string{"a.yaml": "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"} // a lab starts from one
-	all := box.StartCluster(t, box.Options{BPFRoot: env.BPFRoot, Hosts: outside, Files: folder}, specs)
+	c, specs := &cluster{t: t}, lab.NodeSpecs(2)
+	all := box.StartKubeCluster(t, env, box.Options{Hosts: outside, Relay: c.relay}, specs)
+	c.api = all.API
 	c.n1, c.n2, c.host = all.Boxes[0], all.Boxes[1], all.Record.Hosts[2].Netns
 	if testmode.Long() {
 		c.useFormerVersion(c.n2)
@@ -89,8 +88,7 @@ func startCluster(t *testing.T, env *testutils.Env) *cluster {
 	c.create(rbac+"/clusterroles", "metadata: {name: agent}\n%s", rights)
 	c.create(rbac+"/clusterrolebindings", "{metadata: {name: agent}, roleRef: {kind: ClusterRole, name: agent}, subjects: [{kind: User, name: agent}]}")
 	for _, b := range all.Boxes {
-		c.forward(b.Node())
-		b.Record.AgentArgs = append(b.Record.AgentArgs, "--source-dir=", "--ipv4-pool=", "--ipv6-pool=", "--ipam=kubernetes",
+		b.Record.AgentArgs = append(b.Record.AgentArgs, "--ipv4-pool=", "--ipv6-pool=", "--ipam=kubernetes",
 			"--kubeconfig="+c.api.Kubeconfig("agent"), "--service-cidrs="+apiserver.ServiceCIDRs)
 		c.crash(b)
 	}
@@ -98,8 +96,8 @@ func startCluster(t *testing.T, env *testutils.Env) *cluster {
 	c.create(nodes, "metadata: {name: n1}")
 	c.awaitStatus("the Node n1 has no spec.podCIDRs")
 	require.Equal(t, "200 503 ", c.probes())
-	c.patch(nodes+"/n1/status", "%s", nodeObject(specs[0]))
-	c.patch(nodes+"/n1", "%s", nodeObject(specs[0]))
+	c.patch(nodes+"/n1/status", "%s", box.NodeYAML(specs[0]))
+	c.patch(nodes+"/n1", "%s", box.NodeYAML(specs[0]))
 	c.createNode(specs[1])
 	c.awaitReady(c.n1)
 	c.awaitReady(c.n2)
@@ -136,12 +134,7 @@ func (c *cluster) patch(path, format string, args ...any) {
 
 func (c *cluster) delete(path string) { c.do(http.MethodDelete, path+"?gracePeriodSeconds=0", "") }
 
-func (c *cluster) createNode(n lab.NodeSpec) { c.create(nodes, "%s", nodeObject(n)) }
-
-func nodeObject(n lab.NodeSpec) string {
-	return fmt.Sprintf("{metadata: {name: %s}, spec: {podCIDRs: [%q, %q]}, status: {addresses: [{type: InternalIP, address: %q}, {type: InternalIP, address: %q}]}}",
-		n.Name, n.Pools[0], n.Pools[1], n.Uplink[0], n.Uplink[1])
-}
+func (c *cluster) createNode(n lab.NodeSpec) { c.create(nodes, "%s", box.NodeYAML(n)) }
 
 // schedule creates the object of a pod.
 func (c *cluster) schedule(node, name, role, annotations string) lab.Pod {

@@ -18,31 +18,8 @@ import (
 
 const serverAddr = "127.0.0.1:6443"
 
-// forward connects the loopback of a node to the API server. Answers are delayed by c.delay.
-func (c *cluster) forward(node lab.Netns) {
-	var l net.Listener
-	require.NoError(c.t, node.Do(func() (err error) {
-		l, err = net.Listen("tcp", serverAddr)
-		return err
-	}))
-	c.t.Cleanup(func() { l.Close() })
-	go func() {
-		for agent, err := l.Accept(); err == nil; agent, err = l.Accept() {
-			go c.relay(agent)
-		}
-	}()
-}
-
-func (c *cluster) relay(agent net.Conn) {
-	defer agent.Close()
-	server, err := c.api.Dial(c.t.Context(), "tcp", serverAddr)
-	if err != nil {
-		return
-	}
-	go func() {
-		io.Copy(server, agent)
-		server.Close()
-	}()
+// relay delays the answers of the API server by c.delay.
+func (c *cluster) relay(agent net.Conn, server io.Reader) {
 	type chunk struct {
 		data []byte
 		due  time.Time

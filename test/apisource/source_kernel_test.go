@@ -17,6 +17,7 @@ import (
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/pkg/testutils/testmode"
+	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
@@ -93,7 +94,7 @@ func (c *cluster) oddNodeAddress() {
 	c.crash(c.n1)
 	c.awaitReady(c.n1)
 	c.awaitOpen("the pods of that node can be reached", c.near, c.friend.Addresses)
-	c.patch(nodes+"/n2/status", "%s", nodeObject(lab.NodeSpecs(2)[1]))
+	c.patch(nodes+"/n2/status", "%s", box.NodeYAML(lab.NodeSpecs(2)[1]))
 	c.awaitCurrent()
 }
 

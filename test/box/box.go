@@ -30,6 +30,7 @@ type Options struct {
 	Kube       bool              // of a cluster: its shared store is an API server; the test needs apiserver.Needs
 	Encryption bool              // of a cluster: see lab.Config
 	Idle       bool              // of a cluster without pods: the test starts the agents itself
+	Relay      Relay             // of a KubeCluster; nil: the answers of its server pass at once
 	Hosts      []lab.Host        // outside
 	IPv4, IPv6 string            // pools; empty: 10.78.0.0/16 and fd00:78::/112; "none": no such family
 }
@@ -100,6 +101,14 @@ func Start(t testing.TB, o Options) *Box {
 
 // Close takes the box down before the test ends.
 func (b *Box) Close() { b.close() }
+
+// Restart kills the agent, starts it with further flags, which stay, and waits until it is ready.
+func (b *Box) Restart(t testing.TB, flags ...string) {
+	t.Helper()
+	must(t, b.KillAgent())
+	b.Record.AgentArgs = append(b.Record.AgentArgs, flags...)
+	must(t, b.StartReady(WaitReady))
+}
 
 func binary(t testing.TB, dir, name string) string {
 	if dir != "" {

@@ -4,9 +4,11 @@
 // # What
 //
 // Start builds a lab that the test's end takes down again, and fails the test if
-// something is left over. StartCluster does the same with several nodes.
+// something is left over. StartCluster does the same with several nodes, and
+// StartKubeCluster adds an API server as their source.
 //
-// The ways to wait (wait.go) and to run a program (commands.go) also serve tests without a box.
+// The ways to wait (wait.go), to run a program (commands.go) and to fill an API server (kube.go) also serve
+// tests without a box. Poll is the one loop that waits for a condition; Await, Eventually and Soon are its short forms.
 //
 // # Neighbours
 //

@@ -60,7 +60,7 @@ func TestTCPBetweenPodsBypassesTheStack(t *testing.T) {
 	p.n1.Eventually("new connections bypass the stack", func() bool { ends = nil; connect(); return !seenBy(p.n1) && !seenBy(p.n2) })
 	p.n1.Write("policy.yaml", policyOf("b", "ingress: [{fromEndpoints: [{}]}]"))
 	p.InForce(1)
-	restart(t, p.n2)
+	p.n2.Restart(t)
 	require.False(t, seenBy(p.n2))
 
 	onUplink(p.n1, attach.RemoveUplink)
@@ -78,11 +78,11 @@ func TestTCPBetweenPodsBypassesTheStack(t *testing.T) {
 	}
 	setMTU(1500)
 
-	restart(t, p.n2, "--host-routing=stack")
+	p.n2.Restart(t, "--host-routing=stack")
 	p.n2.Eventually("the program is gone", func() bool { return !attached(p.n2) })
 	connect()
 	require.True(t, seenBy(p.n2))
-	restart(t, p.n2, "--host-routing=bpf")
+	p.n2.Restart(t, "--host-routing=bpf")
 	p.n2.Eventually("the program is back", func() bool { return attached(p.n2) })
 	require.True(t, seenBy(p.n2), "connections that began in the stack stay there")
 

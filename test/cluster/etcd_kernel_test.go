@@ -140,7 +140,7 @@ func outageUnderTraffic(t *testing.T, o box.Options, routing string) {
 	}
 	n1, n2, n3, foe := c.Boxes[0], c.Boxes[1], c.Boxes[2], c.Record.Pods[1]
 	for _, n := range []*box.Box{n2, n3, n1} {
-		restart(t, n, "--identity-store="+setting)
+		n.Restart(t, "--identity-store="+setting)
 	}
 	before := awaitNumbers(t, c, "client", "foe", "server")
 
@@ -168,7 +168,7 @@ func outageUnderTraffic(t *testing.T, o box.Options, routing string) {
 			_, err := os.Stat(filepath.Join(n.Dir(), "run", "state", "api-server.json.gz"))
 			return !o.Kube || err == nil
 		})
-		restart(t, n)
+		n.Restart(t)
 	}
 	stay(time.Until(stopped.Add(time.Minute)))
 	require.NoError(t, stop(true))
@@ -194,7 +194,7 @@ func outageUnderTraffic(t *testing.T, o box.Options, routing string) {
 	n1.Write("pods.yaml", string(placed))
 	c.InForce(2)
 	for _, n := range []*box.Box{n3, n1, n2} {
-		restart(t, n, "--identity-store=local")
+		n.Restart(t, "--identity-store=local")
 	}
 	count()
 }

@@ -179,7 +179,7 @@ func (s *site) storeLosesData(revision int64, fill func()) {
 	heal()
 	notices(s.n3)
 	awaitWarning(s.t, s.n3, "has lost entries")
-	restart(s.t, s.n1)
+	s.n1.Restart(s.t)
 	s.converge("the last agent's start")
 	stay(beyondGrace)
 }
@@ -187,7 +187,7 @@ func (s *site) storeLosesData(revision int64, fill func()) {
 // Nothing but the agent's own watch and writes tell it.
 func (s *site) leaseIsRevoked() {
 	former := s.leaseOf("n1")
-	restart(s.t, s.n1) // it has no warning of earlier steps then
+	s.n1.Restart(s.t) // it has no warning of earlier steps then
 	s.n1.Eventually("n1 has a new lease", func() bool { return s.leaseOf("n1") != former && !strings.Contains(warnings(s.t, s.n1), "etcd") })
 	s.revokeLease("n1")
 	s.converge("the end of the lease")
@@ -211,11 +211,11 @@ func (s *site) nodeIsMadeAnew() {
 		s.n2.Record.Agent, strings.Join(s.n2.Record.AgentArgs, "' '"), anew.Uplink[0], anew.Uplink[1])
 	s.specs[1] = anew
 	pair{n1: s.n1}.setNodes(s.t, s.specs...)
-	restart(s.t, s.n2, fmt.Sprint("--ipv4-pool=", anew.Pools[0]), fmt.Sprint("--ipv6-pool=", anew.Pools[1]))
+	s.n2.Restart(s.t, fmt.Sprint("--ipv4-pool=", anew.Pools[0]), fmt.Sprint("--ipv6-pool=", anew.Pools[1]))
 	heir := s.add(s.n2, "heir", "server")
 	s.n2.Serve(heir.Netns, tcp80)
 
-	restart(s.t, s.n1)
+	s.n1.Restart(s.t)
 	s.converge("the return of n1")
 	for n, other := range map[*box.Box]lab.NodeSpec{s.n1: s.specs[2], s.n3: s.specs[0]} {
 		awaitRoutes(s.t, n, anew, other)

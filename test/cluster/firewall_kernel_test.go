@@ -47,7 +47,7 @@ func TestARuleOfTheFirewallHoldsForTCPBetweenNodes(t *testing.T) {
 				p.connect(t)
 				p.exchange(t)
 				if round == 1 {
-					restart(t, n)
+					n.Restart(t)
 					awaitObstacle(t, n, "inet admin")
 					p.exchange(t)
 				}

@@ -93,14 +93,6 @@ func awaitWarning(t *testing.T, b *box.Box, part string) {
 	b.Eventually("a warning says: "+part, func() bool { return strings.Contains(warnings(t, b), part) })
 }
 
-// restart starts an agent again, with further flags.
-func restart(t *testing.T, b *box.Box, flags ...string) {
-	t.Helper()
-	require.NoError(t, b.KillAgent())
-	b.Record.AgentArgs = append(b.Record.AgentArgs, flags...)
-	require.NoError(t, b.StartReady(box.WaitReady))
-}
-
 // udp opens a socket in a namespace until the test ends.
 func udp(t *testing.T, ns lab.Netns, a netip.Addr, port uint16) (c *net.UDPConn) {
 	t.Helper()

@@ -80,7 +80,7 @@ func (s *site) agentIsKilledAtEachWrite() {
 	var p trap
 	go p.serve(l)
 	s.n3.Record.Agent = filepath.Join(box.WithFaultPoints(s.t), "weir-agent")
-	restart(s.t, s.n3)
+	s.n3.Restart(s.t)
 	local, remote := s.add(s.n3, "local", "client"), s.add(s.n1, "remote", "client")
 	s.converge("two ADDs")
 	defer s.load(s.client, s.near)()
@@ -114,7 +114,7 @@ func (s *site) agentIsKilledAtEachWrite() {
 			}
 			require.NoError(s.t, s.n3.KillAgent())
 			p.holds().Close()
-			restart(s.t, s.n3)
+			s.n3.Restart(s.t)
 			s.n1.Eventually(fmt.Sprintf("the change is in force after a kill at hit %d of %q", nth, point), done)
 			require.NotContains(s.t, warnings(s.t, s.n3), "corrected")
 		}

@@ -158,7 +158,7 @@ func TestListsChangeUnderTrafficWhileTheIPCacheIsLateAndAgentsAreKilled(t *testi
 			for i, b := range c.Boxes {
 				if awaitTrap(traps[i]) {
 					kills, misses = kills+1, 0
-					restart(t, b)
+					b.Restart(t)
 					_ = traps[i].holds().Close()
 				}
 			}
@@ -198,7 +198,7 @@ func TestLongListsSurviveAnUpgradeAndTheWayBack(t *testing.T) {
 			require.NoError(t, b.StopAgent())
 			b.Record.Agent = agent
 			b.Record.AgentArgs = slices.DeleteFunc(b.Record.AgentArgs, func(flag string) bool { return strings.HasPrefix(flag, "--share-") })
-			restart(t, b, flags...)
+			b.Restart(t, flags...)
 		}
 		for _, b := range c.Boxes {
 			b.InForce(1)

@@ -47,7 +47,7 @@ func TestICMPFragmentsAndMTUAcrossNodes(t *testing.T) {
 		}
 	}
 	check()
-	restart(t, p.n2, "--masquerade=nftables") // connection tracking reassembles and cuts again
+	p.n2.Restart(t, "--masquerade=nftables") // connection tracking reassembles and cuts again
 	check()
 
 	// A running pod learns a smaller MTU by ICMP; a new pod gets it from the start.
@@ -95,7 +95,7 @@ func TestForgedPodSourcesAreDropped(t *testing.T) {
 	box.Sh(t, p.n2.Node(), "sysctl net.ipv4.conf.%[1]s.arp_notify=1 net.ipv6.conf.%[1]s.ndisc_notify=1; ip link set %[1]s address 02:00:00:00:00:22", lab.Uplink)
 	p.awaitTraffic(p.b, p.a)
 
-	restart(t, p.n1, "--strict-sources=false")
+	p.n1.Restart(t, "--strict-sources=false")
 	require.Empty(t, box.Sh(t, p.n1.Node(), "nft list tables"))
 	forge(0, func(t *testing.T, c *net.UDPConn) { receive(t, c) })
 }
@@ -145,7 +145,7 @@ func TestMasqueradeOnlyToTheOutside(t *testing.T) {
 	client, server := udp(t, p.a.Netns, p.a.Addresses[0], 0), udp(t, host, outside.Addresses[0], 0)
 	send(t, client, server, "before")
 	_, before := receive(t, server)
-	restart(t, p.n1, "--masquerade-persistent")
+	p.n1.Restart(t, "--masquerade-persistent")
 	send(t, client, server, "after")
 	_, after := receive(t, server)
 	require.Equal(t, before, after)
@@ -180,7 +180,7 @@ func TestMasqueradeLosesNoMoreLookupsThanABareRule(t *testing.T) {
 		return lostAnswers(t, clients, resolver)
 	}
 	ours := lookups() + lookups()
-	restart(t, p.n1, "--masquerade=off")
+	p.n1.Restart(t, "--masquerade=off")
 	box.Sh(t, p.n1.Node(), "nft 'table ip bare { chain c { type nat hook postrouting priority 100; oif %s masquerade fully-random; }; }'", lab.Uplink)
 	bare := lookups() + lookups()
 	t.Logf("of %d answers, %d were lost, and %d with a bare rule", 4*len(clients), ours, bare)

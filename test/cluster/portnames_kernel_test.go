@@ -75,7 +75,7 @@ func portNamesUnderTraffic(t *testing.T, o box.Options) {
 	for node := range c.Boxes {
 		seconds = append(seconds, x.start(node, 1, "v3"))
 	}
-	restart(t, c.Boxes[0])
+	c.Boxes[0].Restart(t)
 	c.InForce(1)
 
 	for _, s := range seconds {

@@ -116,7 +116,7 @@ func TestT1APrefixMovesToAnotherNode(t *testing.T) {
 
 	require.NoError(t, p.n1.KillAgent()) // both while the agent is away
 	p.setNodes(t, n1, n2, second)
-	restart(t, p.n1)
+	p.n1.Restart(t)
 	owner(second)
 	owners := map[bool]int{false: 4, true: 1}[strings.Contains(box.Sh(t, p.n1.Node(), "ip link"), "weir_vxlan")] // in the tunnel, only the map changes
 	for writes := 0; writes < 2*owners || len(updates) > 0; {
@@ -152,7 +152,7 @@ func TestT14ANodeChangesItsAddressOrGoes(t *testing.T) {
 		box.Sh(t, p.n2.Node(), "ip addr flush dev %s scope global; ip addr add %s/24 dev %[1]s; ip addr add %[3]s/64 dev %[1]s nodad", lab.Uplink, n2.Uplink[0], n2.Uplink[1])
 		p.setNodes(t, n1, n2)
 		if stopped {
-			restart(t, p.n1)
+			p.n1.Restart(t)
 		}
 		awaitRoutes(t, p.n1, n2)
 		awaitIdentity(t, p.n1, identity.ReservedRemoteNode, n2.Uplink...)
@@ -161,7 +161,7 @@ func TestT14ANodeChangesItsAddressOrGoes(t *testing.T) {
 	}
 	require.NoError(t, p.n1.StopAgent())
 	p.setNodes(t, n1)
-	restart(t, p.n1)
+	p.n1.Restart(t)
 	awaitRoutes(t, p.n1)
 	awaitIdentity(t, p.n1, 0, append(n2.Uplink, n2.Pools[0].Addr(), n2.Pools[1].Addr())...)
 	p.n1.Eventually("the table has forgotten n2", func() bool { return !strings.Contains(box.Sh(t, p.n1.Node(), "nft list table inet weir"), "10.77.2.") })
@@ -190,7 +190,7 @@ func TestRoutesAreKeptReportedAndCleanedUp(t *testing.T) {
 	require.Regexp(t, `fd00:77:3::/112 +routed +fd00:198:19::254`, weir(t, "--socket", p.n1.Socket(), "node", "list"))
 
 	p.n1.Write(lab.NodesFile, "kind: [") // the last good version counts
-	restart(t, p.n1)
+	p.n1.Restart(t)
 	require.Len(t, routes(t, p.n1), 2)
 
 	require.NoError(t, p.n1.DelPod(t.Context(), p.a.Key()))
@@ -198,7 +198,7 @@ func TestRoutesAreKeptReportedAndCleanedUp(t *testing.T) {
 	cleanup := p.n1.Record.Agent + " cleanup " + strings.Join(p.n1.Record.AgentArgs, " ")
 	require.Regexp(t, "(?s)route to 10.77.2.0/24 via 198.19.0.2.*nftables table inet weir", box.Sh(t, p.n1.Node(), "%s --dry-run", cleanup))
 	box.Sh(t, p.n1.Node(), "%s", cleanup)
-	restart(t, p.n2, "--routing=off")
+	p.n2.Restart(t, "--routing=off")
 	for _, n := range p.Boxes {
 		require.Empty(t, routes(t, n))
 		require.Empty(t, box.Sh(t, n.Node(), "nft list tables"))
@@ -212,7 +212,7 @@ func TestALostNodeObjectOpensAndCutsNothing(t *testing.T) {
 	require.NoError(t, p.n1.StopAgent())
 	p.n1.Write(lab.NodesFile, "kind: [")
 	box.Sh(t, p.n1.Node(), "rm $(grep -rl podCIDRs %s/data/sources)", p.n1.Dir())
-	restart(t, p.n1)
+	p.n1.Restart(t)
 	require.Contains(t, weir(t, "--socket", p.n1.Socket(), "node", "list"), "lost-"+all[1].Uplink[0].String())
 	awaitRoutes(t, p.n1, all[1])
 	awaitIdentity(t, p.n1, identity.ReservedUnknownPod, all[1].Pools[0].Addr(), all[1].Pools[1].Addr())

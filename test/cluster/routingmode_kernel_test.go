@@ -83,7 +83,7 @@ func (p *modePair) beginUpgrade(t *testing.T) {
 	box.Sh(t, p.Node(), "%s delete configmap weir-routing; %[1]s create configmap weir-routing", p.kubectl)
 
 	loseKernelState(t, p.n2)
-	restart(t, p.n2, "--routing=auto")
+	p.n2.Restart(t, "--routing=auto")
 	p.requireModes(t, "", map[*box.Box]string{p.n2: "native"})
 }
 
@@ -107,7 +107,7 @@ func (p *modePair) leftoverIsRemoved(t *testing.T) {
 	p.n1.Write("former.yaml", `{apiVersion: v1, kind: Pod, metadata: {name: former, namespace: t},
   spec: {nodeName: n1, containers: [{name: c, image: i}]}, status: {podIPs: [{ip: 10.99.0.2}]}}`)
 	box.Sh(t, p.n1.Node(), "ip link del weir_vxlan; ip link add flannel.1 up type vxlan id 1 dstport 8472; ip route add 10.77.2.0/24 dev flannel.1")
-	restart(t, p.n1)
+	p.n1.Restart(t)
 	awaitWarning(t, p.n1, "the VXLAN device flannel.1 has the UDP port")
 	require.Contains(t, box.Sh(t, p.n1.Node(), "ip link"), "flannel.1")
 
@@ -117,9 +117,9 @@ func (p *modePair) leftoverIsRemoved(t *testing.T) {
 }
 
 func (p *modePair) namedModeHolds(t *testing.T) {
-	restart(t, p.n1, "--routing=native")
+	p.n1.Restart(t, "--routing=native")
 	p.requireModes(t, "native", map[*box.Box]string{p.n1: "native", p.n2: "vxlan"})
-	restart(t, p.n2)
+	p.n2.Restart(t)
 	p.requireMode(t, "native")
 }
 
@@ -127,19 +127,19 @@ func (p *modePair) upgradeOfNative(t *testing.T) {
 	p.beginUpgrade(t)
 	p.awaitTraffic(p.a, p.b)
 
-	restart(t, p.n1, "--routing=auto")
+	p.n1.Restart(t, "--routing=auto")
 	p.requireMode(t, "native")
 }
 
 func (p *modePair) upgradeOfTunnel(t *testing.T) {
-	restart(t, p.n1, "--routing=vxlan")
+	p.n1.Restart(t, "--routing=vxlan")
 	p.beginUpgrade(t)
-	restart(t, p.n2) // its own routes must not turn the guess into knowledge
+	p.n2.Restart(t) // its own routes must not turn the guess into knowledge
 	p.requireModes(t, "", map[*box.Box]string{p.n2: "native"})
 
-	restart(t, p.n1, "--routing=auto")
+	p.n1.Restart(t, "--routing=auto")
 	p.n2.Eventually("n2's agent ends", func() bool { return strings.Contains(p.n2.LogTail(20), "the cluster's routing is vxlan") })
-	restart(t, p.n2)
+	p.n2.Restart(t)
 	p.requireMode(t, "vxlan")
 }
 

@@ -89,7 +89,7 @@ func (s *site) relayEtcd() {
 		}
 	}()
 	s.n3.Record.AgentArgs = slices.DeleteFunc(s.n3.Record.AgentArgs, func(flag string) bool { return strings.HasPrefix(flag, "--etcd-endpoints=") })
-	restart(s.t, s.n3, "--etcd-endpoints=http://"+address)
+	s.n3.Restart(s.t, "--etcd-endpoints=http://"+address)
 }
 
 // add starts a pod with the label pod=app.

@@ -67,7 +67,7 @@ func (x *trio) flowsOutliveLateSlices() {
 	for _, pod := range pods {
 		x.n1.Write(pod.Name+"-slice.yaml", "kind: [")
 	}
-	restart(x.t, x.n1)
+	x.n1.Restart(x.t)
 	allLive()
 	for _, pod := range pods {
 		x.n1.Write(pod.Name+"-slice.yaml", texts[pod.Name])
@@ -90,7 +90,7 @@ func (x *trio) oldFlowsReachNoOtherService() {
 		connections = append(connections, c)
 	}
 	x.removeService()
-	restart(x.t, x.n1)
+	x.n1.Restart(x.t)
 	for i, ip := range x.service("selector: {pod: third}", 1) {
 		c, err := x.dial(x.client.Netns, "udp", ip, 70)
 		require.NoError(x.t, err)

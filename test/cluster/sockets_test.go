@@ -139,6 +139,6 @@ func (x *trio) hooksOutliveTheAgentAndFollowTheCgroup() {
 	require.NoError(x.t, os.Mkdir(child, 0o700))
 	x.until("the hooks are back", hookedInChild)
 
-	restart(x.t, x.n1, "--socket-lb=false")
+	x.n1.Restart(x.t, "--socket-lb=false")
 	x.until("the hooks are gone", func() bool { return !hookedInChild() })
 }

@@ -163,7 +163,7 @@ func changeStore(t *testing.T, n *box.Box, store string) {
 	}
 	require.NoError(t, n.KillAgent())
 	before := finished()
-	restart(t, n, "--identity-store="+store)
+	n.Restart(t, "--identity-store="+store)
 	if store == "crd" || store == "etcd" && testmode.Long() {
 		n.Eventually(n.Record.NodeName+" has the numbers of "+store, func() bool { return finished() > before })
 	}

@@ -128,7 +128,7 @@ func TestFeaturesAreSwitchedUnderTraffic(t *testing.T) {
 	}{{"service-cidrs", serviceRanges, true, false}, {"deny-response", "reject", true, true}, {"service-cidrs", "", false, true}, {"deny-response", "none", false, false}} {
 		require.Empty(t, config("set", step.name, step.value))
 		check(step.services, step.reject)
-		restart(t, p.n1)
+		p.n1.Restart(t)
 		check(step.services, step.reject)
 		require.Regexp(t, step.name+" +"+step.value, config("list"))
 	}

@@ -53,7 +53,7 @@ func TestServicesOnThreeNodes(t *testing.T) {
 		return p
 	}
 	x := &trio{Cluster: c, t: t, n1: c.Boxes[0], client: pod("client"), near: pod("near"), far: pod("far"), third: pod("third"), host: c.Record.Hosts[0].Netns}
-	restart(t, x.n1, "--socket-lb")
+	x.n1.Restart(t, "--socket-lb")
 	for _, ends := range [][2]*lab.AttachedPod{{x.client, x.far}, {x.client, x.third}, {x.far, x.third}} {
 		pair{n1: x.n1}.awaitTraffic(ends[0], ends[1])
 	}

@@ -175,12 +175,12 @@ func (p tunnelPair) outerHeaderFollowsTheNode(t *testing.T) {
 	}
 
 	// With node ports, the program of the device adds the header.
-	restart(t, p.n1, "--kube-proxy-replacement=full")
+	p.n1.Restart(t, "--kube-proxy-replacement=full")
 	p.n1.Eventually("the device's program sends the segments", func() bool {
 		before := seen(p.n1)
 		return p.n1.Try(p.a.Netns, p.a.Addresses[0], p.b.Addresses[0], tcp80) == nil && seen(p.n1) == before
 	})
-	restart(t, p.n1, "--kube-proxy-replacement=pods")
+	p.n1.Restart(t, "--kube-proxy-replacement=pods")
 
 	// An open connection is enough for n1 to notice that its MAC of n2 is wrong.
 	c, err := connect(p.a.Netns, "tcp", netip.AddrPortFrom(p.b.Addresses[0], 80), 2*time.Minute)
@@ -357,7 +357,7 @@ func TestTheTunnelCarriesSharedNumbers(t *testing.T) {
 		p.n2.Eventually("it is refused "+when+" a restart", func() bool { send(t, client, server, "?"); return p.dropped(t, drop.TunnelIdentity) > before })
 		require.Error(t, p.n2.Try(p.b.Netns, p.b.Addresses[i], p.a.Addresses[i], tcp80))
 		if i == 0 {
-			restart(t, p.n2)
+			p.n2.Restart(t)
 		}
 	}
 	p.n2.Write("pods.yaml", string(pods))
@@ -421,7 +421,7 @@ func (p tunnelPair) restartsLoseNothing(t *testing.T) {
 		}
 	}
 	for _, n := range p.Boxes {
-		restart(t, n)
+		n.Restart(t)
 		require.NoError(t, n.StopAgent())
 		require.NoError(t, n.StartReady(box.WaitReady))
 		n.Settle()
@@ -531,7 +531,7 @@ func (p tunnelPair) portIsTaken(t *testing.T) {
 	awaitWarning(t, p.n1, "the VXLAN device flannel.1 has the UDP port 8472; remove it, or give all nodes another --tunnel-port")
 	p.n1.Eventually("the table lets that device send", func() bool { return !strings.Contains(box.Sh(t, p.n1.Node(), "nft list ruleset"), "chain tunnel") })
 	for _, n := range p.Boxes {
-		restart(t, n, "--tunnel-port=4789")
+		n.Restart(t, "--tunnel-port=4789")
 	}
 	p.awaitTraffic(p.a, p.b)
 	box.Sh(t, p.n1.Node(), "ip link del flannel.1")
@@ -547,8 +547,8 @@ func (p tunnelPair) routingIsSwitched(t *testing.T) {
 	require.NoError(t, p.n1.KillAgent())
 	box.Sh(t, p.n1.Node(), "ip link del weir_vxlan") // the rules stay
 	for _, routing := range []string{"native", "vxlan"} {
-		restart(t, p.n1, "--routing="+routing)
-		restart(t, p.n2, "--routing="+routing, "--host-routing=stack")
+		p.n1.Restart(t, "--routing="+routing)
+		p.n2.Restart(t, "--routing="+routing, "--host-routing=stack")
 		p.awaitTraffic(p.a, p.b)
 		p.awaitNode()
 		require.NoError(t, ask(c))

@@ -48,7 +48,7 @@ func (p tunnelPair) inputPolicyDrops(t *testing.T) {
 	p.awaitTraffic(p.a, p.b)
 	require.Contains(t, box.Sh(t, p.n2.Node(), "nft list table inet ufw"), "udp dport 8472 accept")
 
-	restart(t, p.n2, "--accept-forward=false")
+	p.n2.Restart(t, "--accept-forward=false")
 	p.n2.Eventually("the rule is gone", func() bool { return !strings.Contains(box.Sh(t, p.n2.Node(), "nft list table inet ufw"), "8472") })
 	box.Sh(t, p.n2.Node(), "nft delete table inet ufw")
 }
@@ -56,7 +56,7 @@ func (p tunnelPair) inputPolicyDrops(t *testing.T) {
 // The firewall is like that of firewalld, whose administrator then opens the port.
 func (p tunnelPair) lockedInputDrops(t *testing.T) {
 	const warning = "no packet has arrived through the tunnel"
-	restart(t, p.n2, "--accept-forward")
+	p.n2.Restart(t, "--accept-forward")
 	asOwner := testutils.LockedTable(t, string(p.n2.Node()), "inet locked",
 		"chain in { type filter hook input priority 0; policy drop; ct state established accept; meta l4proto icmpv6 accept; }")
 	awaitWarning(t, p.n2, warning)

@@ -129,7 +129,7 @@ func TestEgressPoliciesOfAnAPIServer(t *testing.T) {
 	s.checkLiveExplanation(t)
 
 	t.Log("an agent with the feature off names the stored policies")
-	restart(t, s.n3, "--enable-egress-gateway=false")
+	s.n3.Restart(t, "--enable-egress-gateway=false")
 	s.n3.AwaitWarning(t, "the egress gateway is off, so the pods of these policies leave with their usual address: bank-4")
 
 	if !testmode.Long() { // the short forms build only the first and the last release

@@ -169,7 +169,7 @@ func (s *site) moveToAPIServer() {
 	}
 	s.n1.Write("site.yaml", "{apiVersion: v1, kind: Namespace, metadata: {name: unused}}") // an empty folder would be held
 	for _, n := range s.Boxes {
-		restart(t, n, "--kubeconfig="+s.api.Admin)
+		n.Restart(t, "--kubeconfig="+s.api.Admin)
 	}
 }
 
@@ -209,14 +209,6 @@ func (s *site) awaitObjects(n *box.Box) {
 	if s.api == nil {
 		n.Settle()
 	}
-}
-
-// restart starts an agent again, with further flags.
-func restart(t *testing.T, n *box.Box, flags ...string) {
-	t.Helper()
-	require.NoError(t, n.KillAgent())
-	n.Record.AgentArgs = append(n.Record.AgentArgs, flags...)
-	require.NoError(t, n.StartReady(box.WaitReady))
 }
 
 // policy is a CiliumEgressGatewayPolicy for the pods with a label app.

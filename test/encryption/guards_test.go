@@ -62,7 +62,7 @@ func (s *site) deleteEachObject(t *testing.T) {
 		rounds(1)
 	}
 	s.allWaysWork(t)
-	restart(t, s.n1) // it ends the warnings
+	s.n1.Restart(t) // it ends the warnings
 }
 
 // noSizeMakesFragments sends each size up to the MTU of the pod, which WireGuard pads to a multiple of 16.
@@ -157,14 +157,14 @@ func (s *site) plaintextThatArrives(t *testing.T) (arrived []string) {
 // plaintextIsRefused switches the other checks of sources off, so that only encryption refuses.
 func (s *site) plaintextIsRefused(t *testing.T) {
 	box.Sh(t, s.n1.Node(), "sysctl -w net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.eth0.rp_filter=0")
-	restart(t, s.n1, "--encryption=migrate", "--strict-sources=false")
+	s.n1.Restart(t, "--encryption=migrate", "--strict-sources=false")
 	assert.Equal(t, "node,outside,pod,tunnel,unknown pod", strings.Join(slices.Compact(s.plaintextThatArrives(t)), ","))
-	restart(t, s.n1, "--encryption=wireguard")
+	s.n1.Restart(t, "--encryption=wireguard")
 	assert.Equal(t, []string{"outside", "outside"}, s.plaintextThatArrives(t))
 	for _, at := range s.specs[0].Uplink { // the host ports of n1 stay open to other nodes
 		w := way{"own-address", s.n3.Node(), "udp", netip.AddrPortFrom(at, hostPort)}
 		box.Await(t, func() error { return w.try(t.Context()) })
 	}
 	box.Sh(t, s.n1.Node(), "sysctl -w net.ipv4.conf.all.rp_filter=1")
-	restart(t, s.n1, "--strict-sources=true")
+	s.n1.Restart(t, "--strict-sources=true")
 }

@@ -115,7 +115,7 @@ func (s *site) lostKeys(t *testing.T) {
 	for _, text := range [][]byte{[]byte("{"), cloned} {
 		former := encryptionOf(t, s.n3).PublicKey
 		require.NoError(t, os.WriteFile(filepath.Join(s.n3.Dir(), "data/encryption/private-keys.json"), text, 0o600))
-		restart(t, s.n3)
+		s.n3.Restart(t)
 		awaitEncrypted(t, s.Boxes...)
 		s.reaches(t, true)
 		key := encryptionOf(t, s.n3).PublicKey

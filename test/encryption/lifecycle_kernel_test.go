@@ -73,17 +73,17 @@ func (s *site) controlRun(t *testing.T) {
 }
 
 func (s *site) switchOn(t *testing.T) {
-	restart(t, s.n1, "--encryption=migrate")
+	s.n1.Restart(t, "--encryption=migrate")
 	s.n1.AwaitWarning(t, "packets to 2 of 2 other nodes are not encrypted: n2 (it has published no key)")
-	restart(t, s.n2, "--encryption=migrate")
+	s.n2.Restart(t, "--encryption=migrate")
 	s.n1.AwaitWarning(t, "packets to 1 of 2 other nodes are not encrypted: n3")
 	assert.Contains(t, mustWhy(t, s.n1, "t/a", "t/c:7000"), "path: not encrypted")
-	restart(t, s.n3, "--encryption=migrate")
+	s.n3.Restart(t, "--encryption=migrate")
 	for _, n := range s.Boxes {
 		mustWeir(t, n, "encryption", "status", "--wait=1m")
 	}
 	for _, n := range s.Boxes {
-		restart(t, n, "--encryption=wireguard")
+		n.Restart(t, "--encryption=wireguard")
 	}
 	awaitEncrypted(t, s.Boxes...)
 }
@@ -97,19 +97,19 @@ func mustWhy(t *testing.T, n *box.Box, args ...string) string {
 
 func (s *site) outsideTrafficKeepsToTheStack(t *testing.T) {
 	for _, value := range []string{"shortcut", "bypass"} {
-		restart(t, s.n1, "--outside-traffic="+value)
+		s.n1.Restart(t, "--outside-traffic="+value)
 		s.n1.AwaitWarning(t, "outside-traffic is "+value+", but all packets pass the node's stack, because encryption is on")
 		s.allWaysWork(t)
 	}
-	restart(t, s.n1, "--outside-traffic=stack")
+	s.n1.Restart(t, "--outside-traffic=stack")
 }
 
 func (s *site) switchOff(t *testing.T) {
 	for _, n := range s.Boxes {
-		restart(t, n, "--encryption=migrate")
+		n.Restart(t, "--encryption=migrate")
 	}
 	for _, n := range s.Boxes {
-		restart(t, n, "--encryption=off", "--encryption-grace=3s")
+		n.Restart(t, "--encryption=off", "--encryption-grace=3s")
 		if n == s.n1 {
 			s.n2.AwaitWarning(t, "n1 (its encryption is off)")
 		}
@@ -167,7 +167,7 @@ func (s *site) killAgents(t *testing.T) {
 	before := awaitEncrypted(t, s.Boxes...)
 	mustWeir(t, s.n1, "encryption", "rotate")
 	for _, n := range s.Boxes { // in the middle of it
-		restart(t, n)
+		n.Restart(t)
 	}
 	assert.Equal(t, before+1, awaitEncrypted(t, s.Boxes...))
 }

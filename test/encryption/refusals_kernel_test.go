@@ -42,11 +42,11 @@ func TestAnAgentRefusesSettingsThatWouldCutItOff(t *testing.T) {
 	assert.Regexp(t, `ok +WireGuard +(wireguard-go|the kernel) provides it`, out)
 
 	t.Run("an agent that never got a key is undone", func(t *testing.T) {
-		restart(t, n, "--encryption=wireguard", "--public-key-dir=/dev/null/keys")
+		n.Restart(t, "--encryption=wireguard", "--public-key-dir=/dev/null/keys")
 		n.AwaitWarning(t, "cannot be read from the folder /dev/null/keys")
 		const routing = "ip rule; ip route show table all"
 		require.Contains(t, box.Sh(t, n.Node(), routing), "unreachable default table 88")
-		restart(t, n, "--encryption=off")
+		n.Restart(t, "--encryption=off")
 		assert.NotRegexp(t, "(table|lookup) 88|10.77.0.0/16", box.Sh(t, n.Node(), routing))
 	})
 }

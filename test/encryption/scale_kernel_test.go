@@ -69,7 +69,7 @@ func TestOneChangedPeerOfAThousandWritesOnePeer(t *testing.T) {
 		return "198.18.9.9/32"
 	}), "a new address")
 	assert.Equal(t, []string{"2"}, writesOf(func() string {
-		restart(t, n) // it writes none
+		n.Restart(t) // it writes none
 		return publish("far7", "another") + "\t198.18.0.8/32"
 	}), "a new key is a new peer, and the former one goes")
 }

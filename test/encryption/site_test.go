@@ -104,14 +104,6 @@ func steps(t *testing.T) func(name string, run func(*testing.T)) {
 	}
 }
 
-// restart starts an agent again, with further flags.
-func restart(t *testing.T, n *box.Box, flags ...string) {
-	t.Helper()
-	require.NoError(t, n.KillAgent())
-	n.Record.AgentArgs = append(n.Record.AgentArgs, flags...)
-	require.NoError(t, n.StartReady(box.WaitReady))
-}
-
 func mustWeir(t *testing.T, n *box.Box, args ...string) string {
 	t.Helper()
 	out, code := n.Weir(t, args...)

@@ -350,8 +350,7 @@ func (s *scene) useChainedAudit(env *testutils.Env, bin string) {
 
 	server := apiserver.Start(s.t, apiserver.Options{Netns: string(b.Node())})
 	defer server.Stop()
-	_, err := server.Kubectl("", "create", "-f", "../../operator/crds")
-	require.NoError(s.t, err)
+	box.CreateCRDs(s.t, server, "*")
 	server.Apply("{apiVersion: v1, kind: Node, metadata: {name: " + b.Record.NodeName + "}}")
 
 	s.restart(b.Lab, "--kubeconfig="+server.Admin, "--identity-store=crd", "--chained-mode=enforce")

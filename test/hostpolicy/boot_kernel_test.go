@@ -40,7 +40,7 @@ func TestDeniedConnectionsFromBetweenBootAndStartAreReset(t *testing.T) {
 	inbound, outbound := dial(t, out, node, ssh), dial(t, node, out, web)
 	require.NoError(t, echo(1, slices.Concat(good, inbound, outbound)...))
 
-	restart(t, b)
+	b.Restart(t)
 	for i := range node.addrs {
 		require.ErrorIs(t, echo(1, inbound[i]), syscall.ECONNRESET)
 		require.ErrorIs(t, echo(1, outbound[i]), syscall.ECONNABORTED)
@@ -49,6 +49,6 @@ func TestDeniedConnectionsFromBetweenBootAndStartAreReset(t *testing.T) {
 
 	b.Write("host.yaml", hostPolicy("{}", "ingress: [{}], egress: [{}]"))
 	b.InForce(1)
-	restart(t, b)
+	b.Restart(t)
 	require.NoError(t, echo(1, good...), "a mere restart ends no connection")
 }

@@ -71,7 +71,7 @@ func twoNodes(t *testing.T, env *testutils.Env, etcd string, flags ...string) {
 	established := dial(t, n2, n1, ssh)
 	agent.Write("host.yaml", hostPolicy("{}", "ingress: [{}], egress: [{}]"))
 	c.InForce(1)
-	restart(t, agent)
+	agent.Restart(t)
 	denied(t, wanted[0], wanted[1], wanted[2], wanted[6])
 	allowed(t, agent, wanted[3:6]...)
 	require.NoError(t, echo(100000, established...))

@@ -135,11 +135,3 @@ func says(t *testing.T, b *box.Box, command string, parts ...string) {
 		return !slices.ContainsFunc(parts, func(p string) bool { return !strings.Contains(out, p) })
 	})
 }
-
-// restart kills the agent and starts it with further flags.
-func restart(t *testing.T, b *box.Box, flags ...string) {
-	t.Helper()
-	require.NoError(t, b.KillAgent())
-	b.Record.AgentArgs = append(b.Record.AgentArgs, flags...)
-	require.NoError(t, b.StartReady(box.WaitReady))
-}

@@ -80,7 +80,7 @@ func (s *single) offStoresThePolicy() {
 }
 
 func (s *single) theGraceAudits() {
-	restart(s.t, s.Box, "--host-policy=enforce")
+	s.Box.Restart(s.t, "--host-policy=enforce")
 	says(s.t, s.Box, "status", "first host policy denies nothing until")
 	allowed(s.t, s.Box, s.everything()...)
 	says(s.t, s.Box, "observe --ip 203.0.113.9 --type audit", "203.0.113.9", "the node is selected by")
@@ -90,7 +90,7 @@ func (s *single) theGraceAudits() {
 // G12: the pod's connections to its node are denied in both families.
 func (s *single) denyAllKeepsTheBuiltInRule() {
 	t := s.t
-	restart(t, s.Box, "--host-policy-grace=200ms")
+	s.Box.Restart(t, "--host-policy-grace=200ms")
 	s.Eventually("the grace is over", func() bool {
 		out := weir(t, s.Box, "why", "203.0.113.9", "node:22")
 		return strings.Contains(out, ": deny") && !strings.Contains(out, "audit mode")
@@ -199,8 +199,8 @@ func (s *single) restartsLoseAndOpenNothing() {
 			return nil
 		})
 	})
-	restart(t, s.Box, "--host-policy-grace=5m")
-	restart(t, s.Box, "--ipcache-entries=4096")
+	s.Box.Restart(t, "--host-policy-grace=5m")
+	s.Box.Restart(t, "--ipcache-entries=4096")
 	s.Remove("node.yaml")
 	s.Settle()
 	restarts := 1
@@ -208,7 +208,7 @@ func (s *single) restartsLoseAndOpenNothing() {
 		restarts = 50
 	}
 	for range restarts {
-		restart(t, s.Box)
+		s.Box.Restart(t)
 	}
 	s.InForce(1)
 	denied(t, flows(s.out, s.node, ssh), flows(s.pod, gateway(s.Box, s.pod), ntp))
@@ -311,11 +311,11 @@ func (s *single) evictedConnectionsGoOn() {
 
 func (s *single) offAndCleanupRemoveThePrograms() {
 	t := s.t
-	restart(t, s.Box, "--host-policy=off")
+	s.Box.Restart(t, "--host-policy=off")
 	require.False(t, hostpolicy.Attached(s.root))
 	allowed(t, s.Box, s.everything()...)
 
-	restart(t, s.Box, "--host-policy=enforce", "--host-policy-grace=0")
+	s.Box.Restart(t, "--host-policy=enforce", "--host-policy-grace=0")
 	require.NoError(t, s.StopAgent())
 	denied(t, flows(s.out, s.node, ssh))
 	cleanup := append([]string{s.Record.Agent, "cleanup"}, s.Record.AgentArgs...)

@@ -81,11 +81,11 @@ func TestT20AfterARebootTheMapIsThatOfTheNodesLabels(t *testing.T) {
 		switch boot % 3 {
 		case 0:
 			label(role)
-			restart(t, b)
+			b.Restart(t)
 			require.Equal(t, want[role], linesOfNode(t, b), "boot %d", boot)
 		case 1:
 			b.Write("node.yaml", "{apiVersion: v1, kind: Namespace, metadata: {name: no-node}}")
-			restart(t, b)
+			b.Restart(t)
 			b.Settle()
 			require.Equal(t, want[former], linesOfNode(t, b), "boot %d: the last labels count until the Node object comes", boot)
 			label(role)

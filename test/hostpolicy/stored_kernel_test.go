@@ -56,7 +56,7 @@ func TestARebootedNodeEnforcesItsPolicyWithoutTheAPIServer(t *testing.T) {
 		denied(t, flows(out, node, closed), flows(node, out, web))
 	}
 	admit("80")
-	restart(t, b, "--kubeconfig="+api.Admin)
+	b.Restart(t, "--kubeconfig="+api.Admin)
 	awaitStored("80")
 
 	rebootWithoutServer(func() { allowed(t, b, flows(out, node, ssh)) })

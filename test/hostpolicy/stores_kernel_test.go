@@ -36,7 +36,7 @@ func TestAnAgentReachesItsStoresUnderDenyAll(t *testing.T) {
 	b.InForce(1)
 	require.NoError(t, b.KillAgent())
 	api.Apply("{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: news, namespace: default}, spec: {podSelector: {}}}")
-	restart(t, b, "--kubeconfig="+api.Admin, "--identity-store=etcd", "--etcd-endpoints=http://127.0.0.1:2379")
+	b.Restart(t, "--kubeconfig="+api.Admin, "--identity-store=etcd", "--etcd-endpoints=http://127.0.0.1:2379")
 	says(t, b, "policy list", "news")
 	b.Eventually("etcd has keys of the agent", func() bool {
 		const weirKeys = `{"key": "d2Vpci8=", "range_end": "d2VpcjA="}` // from weir/ to weir0

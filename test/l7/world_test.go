@@ -178,9 +178,7 @@ func (w *world) warnings(t *testing.T) (texts string) {
 
 func (w *world) restartAgent(t *testing.T, flags ...string) {
 	t.Helper()
-	require.NoError(t, w.n1.KillAgent())
-	w.n1.Record.AgentArgs = append(w.n1.Record.AgentArgs, flags...)
-	require.NoError(t, w.n1.StartReady(box.WaitReady))
+	w.n1.Restart(t, flags...)
 }
 
 // connect opens a connection until the test ends.

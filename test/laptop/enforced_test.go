@@ -3,7 +3,6 @@ package laptop
 import (
 	"encoding/json"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/netip"
@@ -21,7 +20,6 @@ import (
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/box"
-	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
 // Only the server's end stops a call to db, and only the client's end one of api, gateway or scanner.
@@ -43,45 +41,42 @@ var (
 	zone = map[string]netip.Addr{"pay.example.test.": payments, "beyond.example.test.": beyondNode, "node.example.test.": onNode}
 )
 
-const (
-	serverAddr  = "127.0.0.1:6443"
-	metricsAddr = "127.0.0.1:9962"
-)
+const metricsAddr = "127.0.0.1:9962"
 
 // enforced is a scene whose agents read the API server. No operator runs.
 type enforced struct {
 	*scene
+	kube     *box.KubeCluster
 	nodes    []lab.NodeSpec
 	resolver *lab.AttachedPod
 	db       *lab.AttachedPod
 }
 
-func newEnforced(t *testing.T, env *testutils.Env) *enforced {
+// startEnforced starts two nodes and their API server, which has no objects yet.
+func startEnforced(t *testing.T, env *testutils.Env, o box.Options) *enforced {
 	s := &enforced{scene: &scene{netns: env.Path(), home: t.TempDir()}, nodes: lab.NodeSpecs(2)}
-	s.server = apiserver.Start(t, apiserver.Options{Netns: s.netns})
-	s.Cluster = box.StartCluster(t, box.Options{
-		BPFRoot:    env.BPFRoot,
+	s.kube = box.StartKubeCluster(t, env, o, s.nodes)
+	s.Cluster, s.server = s.kube.Cluster, s.kube.API
+	return s
+}
+
+func newEnforced(t *testing.T, env *testutils.Env) *enforced {
+	s := startEnforced(t, env, box.Options{
 		Hosts:      []lab.Host{{Name: "outside", Addresses: []netip.Addr{payments, beyondNode}, Ports: []lab.Port{tcp80}}},
-		Files:      map[string]string{"a.yaml": "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"}, // a lab starts from a folder
 		AgentFlags: []string{"--deny-response=reject", "--prometheus-serve-addr=" + metricsAddr},
-	}, s.nodes)
+	})
 
 	for _, namespace := range []string{"network", "shop", "vault", "blog"} {
 		s.create(t, "namespaces", "{metadata: {name: "+namespace+"}}")
 	}
 	s.connectLaptop(t)
 	require.NoError(t, os.WriteFile(filepath.Join(s.home, "first.yaml"), []byte(enforcedPolicies), 0o600))
-	s.run(t, 0, fmt.Sprintf(`cat %s/cilium*.yaml | sed 's/^apiVersion/---\n&/' | kubectl create -f -
-		mkdir policies; mv first.yaml policies; kubectl apply -f policies`, box.Tree(t, "operator/crds")))
+	box.CreateCRDs(t, s.server, "cilium*")
+	s.run(t, 0, "mkdir policies; mv first.yaml policies; kubectl apply -f policies")
 
 	for i, b := range s.Boxes {
-		n := s.nodes[i]
-		s.create(t, "nodes", fmt.Sprintf(`{metadata: {name: %s}, spec: {podCIDRs: [%q, %q]}, status: {addresses: [
-  {type: InternalIP, address: %q}, {type: InternalIP, address: %q}]}}`,
-			n.Name, n.Pools[0], n.Pools[1], n.Uplink[0], n.Uplink[1]))
-		box.Sh(t, lab.Netns(s.netns), "ip address add %s dev lo", n.Uplink[0]) // where the server looks for the kubelet
-		s.forwardToServer(t, b.Node())
-		s.restartAgent(t, b, "--source-dir=", "--kubeconfig="+s.server.Admin)
+		s.kube.AddNode(t, s.nodes[i])
+		b.Restart(t)
 	}
 
 	s.db = s.deploy(t, 1, "vault", "db")
@@ -91,9 +86,7 @@ func newEnforced(t *testing.T, env *testutils.Env) *enforced {
 }
 
 func (s *enforced) restartAgent(t *testing.T, b *box.Box, flags ...string) {
-	b.Record.AgentArgs = append(b.Record.AgentArgs, flags...)
-	require.NoError(t, b.KillAgent())
-	s.startAgent(t, b)
+	b.Restart(t, flags...)
 }
 
 func (s *enforced) startAgent(t *testing.T, b *box.Box) {
@@ -118,20 +111,6 @@ func serve(t *testing.T, netns lab.Netns, address string, handle func(net.Conn))
 			}()
 		}
 	}()
-}
-
-func (s *enforced) forwardToServer(t *testing.T, node lab.Netns) {
-	serve(t, node, serverAddr, func(agent net.Conn) {
-		server, err := s.server.Dial(t.Context(), "tcp", serverAddr)
-		if err != nil {
-			return
-		}
-		go func() {
-			_, _ = io.Copy(server, agent)
-			_ = server.Close()
-		}()
-		_, _ = io.Copy(agent, server)
-	})
 }
 
 func serveZone(t *testing.T, netns lab.Netns, address string) {

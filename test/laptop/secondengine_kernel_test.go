@@ -11,7 +11,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -55,22 +54,14 @@ type bridged struct {
 }
 
 func newBridged(t *testing.T, env *testutils.Env, families int) *bridged {
-	s := &bridged{
-		enforced: &enforced{scene: &scene{netns: env.Path(), home: t.TempDir()}, nodes: lab.NodeSpecs(2)},
-		t:        t,
-		netnsDir: t.TempDir(),
-		families: families,
-	}
-	s.server = apiserver.Start(t, apiserver.Options{Netns: s.netns})
-	s.Cluster = box.StartCluster(t, box.Options{
-		BPFRoot: env.BPFRoot,
-		Idle:    true,
-		Files:   map[string]string{"a.yaml": "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"}, // a lab starts from a folder
+	s := &bridged{t: t, netnsDir: t.TempDir(), families: families}
+	s.enforced = startEnforced(t, env, box.Options{
+		Idle: true,
 		AgentFlags: []string{
 			"--chained", "--cni-merged-copy", "--chained-netns-dirs=" + s.netnsDir, "--ipv4-pool=", "--ipv6-pool=",
-			"--source-dir=", "--kubeconfig=" + s.server.Admin, "--identity-store=crd", "--deny-response=reject",
+			"--identity-store=crd", "--deny-response=reject",
 		},
-	}, s.nodes)
+	})
 
 	for _, namespace := range []string{"network", secondengine.Namespace} {
 		s.create(t, "namespaces", "{metadata: {name: "+namespace+"}}")
@@ -82,23 +73,19 @@ func newBridged(t *testing.T, env *testutils.Env, families int) *bridged {
 	return s
 }
 
-// setUpNode gives a node its object, its way to the API server, and the network of the other plugin.
+// setUpNode gives a node its object, and the network of the other plugin.
 func (s *bridged) setUpNode(t *testing.T, i int) {
 	b := s.Boxes[i]
 	own, other := s.nodes[i], s.nodes[1-i]
 
-	var pools, addresses, ranges []string
+	var ranges []string
 	for f := range s.families {
-		pools = append(pools, strconv.Quote(own.Pools[f].String()))
-		addresses = append(addresses, fmt.Sprintf("{type: InternalIP, address: %q}", own.Uplink[f]))
 		ranges = append(ranges, fmt.Sprintf(`[{"subnet": %q}]`, own.Pools[f]))
 		box.Sh(t, b.Node(), "ip route add %s via %s", other.Pools[f], other.Uplink[f])
 	}
 
-	s.create(t, "nodes", fmt.Sprintf("{metadata: {name: %s}, spec: {podCIDRs: [%s]}, status: {addresses: [%s]}}",
-		own.Name, strings.Join(pools, ", "), strings.Join(addresses, ", ")))
-	box.Sh(t, lab.Netns(s.netns), "ip address add %s dev lo", own.Uplink[0]) // where the server looks for the kubelet
-	s.forwardToServer(t, b.Node())
+	own.Pools, own.Uplink = own.Pools[:s.families], own.Uplink[:s.families]
+	s.kube.AddNode(t, own)
 
 	// A chained agent refuses the lab's choice of routing.
 	b.Record.AgentArgs = slices.DeleteFunc(b.Record.AgentArgs, func(flag string) bool { return strings.HasPrefix(flag, "--routing=") })
@@ -139,7 +126,7 @@ func (s *bridged) Command(ctx context.Context, script string) *exec.Cmd {
 }
 
 func (s *bridged) Install(t *testing.T) {
-	s.run(t, 0, fmt.Sprintf(`cat %s/*.yaml | sed 's/^apiVersion/---\n&/' | kubectl create -f -`, box.Tree(t, "operator/crds")))
+	box.CreateCRDs(t, s.server, "*")
 	s.restartAgents(t)
 }
 

@@ -158,9 +158,7 @@ func (c *cluster) startServer(host lab.Netns) {
 	c.api = apiserver.Start(c.t, apiserver.Options{Netns: string(host), Addr: c.server})
 	c.grant("agent", agentUser, agentRules)
 	for _, n := range c.specs {
-		c.apply(fmt.Sprintf(`{apiVersion: v1, kind: Node, metadata: {name: %s}, spec: {podCIDRs: [%q, %q]},
-  status: {addresses: [{type: InternalIP, address: %q}, {type: InternalIP, address: %q}]}}`,
-			n.Name, n.Pools[0], n.Pools[1], n.Uplink[0], n.Uplink[1]))
+		c.apply(box.NodeYAML(n))
 	}
 
 	c.operatorLog = filepath.Join(c.t.TempDir(), "operator.log")

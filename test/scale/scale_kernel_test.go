@@ -84,12 +84,9 @@ func TestWithEtcd(t *testing.T) {
 func TestWithTheAPIServer(t *testing.T) {
 	s := start(t, testutils.Kernel(t, apiserver.Needs("nft", "curl")...), size(10, 200), "")
 	api := apiserver.Start(t, apiserver.Options{Netns: string(s.Node()), Addr: netip.MustParseAddr("198.19.0.254"), Flags: []string{"--endpoint-reconciler-type=none"}})
-	_, err := api.Kubectl("", "create", "--filename="+box.Tree(t, "operator/crds"))
-	require.NoError(t, err)
+	box.CreateCRDs(t, api, "*")
 	for _, b := range s.Boxes {
-		require.NoError(t, b.KillAgent())
-		b.Record.AgentArgs = append(b.Record.AgentArgs, "--kubeconfig="+api.Admin, "--identity-store=crd")
-		require.NoError(t, b.StartReady(box.WaitReady))
+		b.Restart(t, "--kubeconfig="+api.Admin, "--identity-store=crd")
 	}
 	for _, n := range s.nodes {
 		client, err := k8s.NewClient(k8s.Access{Kubeconfig: api.Admin, Dial: func(ctx context.Context, network, address string) (net.Conn, error) {

@@ -108,9 +108,7 @@ func (k *kubeSite) grant(resources, verbs string) {
 }
 
 func (k *kubeSite) restart(flags ...string) {
-	require.NoError(k, k.node.KillAgent())
-	k.node.Record.AgentArgs = append(k.node.Record.AgentArgs, flags...)
-	require.NoError(k, k.node.StartReady(box.WaitReady))
+	k.node.Restart(k, flags...)
 }
 
 // await waits until the agent's plan of the present Service is as wanted.

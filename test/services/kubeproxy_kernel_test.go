@@ -57,8 +57,7 @@ func TestOutsideClientsOfKubeProxy(t *testing.T) {
 func (k *kubeSite) startAPIServer() {
 	k.node, k.api = k.Boxes[0], apiserver.Start(k.T, apiserver.Options{Netns: string(k.Node()), Addr: router[0]})
 	for _, n := range lab.NodeSpecs(len(k.Boxes)) {
-		k.request(http.MethodPost, apiNodes, "{metadata: {name: %s}, spec: {podCIDRs: [%q, %q]}, status: {addresses: [{type: InternalIP, address: %q}, {type: InternalIP, address: %q}]}}",
-			n.Name, n.Pools[0], n.Pools[1], n.Uplink[0], n.Uplink[1])
+		k.request(http.MethodPost, apiNodes, "%s", box.NodeYAML(n))
 	}
 	k.node.Remove(lab.NodesFile)
 }

@@ -1,11 +1,8 @@
 package twin
 
 import (
-	"context"
 	"crypto/rand"
 	"fmt"
-	"io"
-	"net"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -160,7 +157,7 @@ func (c *cluster) start() {
 	})
 	c.connectHosts()
 	for _, n := range nodes {
-		c.forwardAPI(n)
+		box.Forward(c.t, c.api, c.netns(n.name), nil)
 		if c.hasKubeProxy() {
 			c.startKubeProxy(n)
 		}
@@ -225,22 +222,6 @@ func (c *cluster) connectToRouter(h host) {
 	}
 	c.sh(h.name, `ip link set eth0 up; ip address add %s/24 dev eth0; ip address add %s/64 dev eth0
 		ip route add default via %s; ip route add default via %s`, h.addrs[0], h.addrs[1], gateways[0], gateways[1])
-}
-
-// forwardAPI offers the API server on a node's loopback address.
-func (c *cluster) forwardAPI(n host) {
-	address := strings.TrimPrefix(c.api.URL, "https://")
-	accept(c.t, c.netns(n.name), address, func(client *net.TCPConn) {
-		server, err := c.api.Dial(context.Background(), "tcp", address)
-		if err != nil {
-			return
-		}
-		go func() {
-			_, _ = io.Copy(server, client)
-			_ = server.Close()
-		}()
-		_, _ = io.Copy(client, server)
-	})
 }
 
 func (c *cluster) configurePlainNode(n host) {

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/weirnet/weir/test/box"
 )
 
 const (
@@ -174,11 +172,4 @@ func (c *cluster) serves(probe *scenario) error {
 		}
 	}
 	return nil
-}
-
-func (w *twin) installCRDs() {
-	file := "--filename=" + box.Tree(w.t, "operator/crds/ciliumnetworkpolicies.yaml")
-	_, err := w.api.Kubectl("", "create", file)
-	require.NoError(w.t, err)
-	await(w.t, "the CRD", func() error { _, err := w.api.Kubectl("", "wait", "--for=condition=Established", file); return err })
 }

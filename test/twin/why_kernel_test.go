@@ -88,7 +88,7 @@ type site struct {
 }
 
 func (l *whyLab) start(modes []mode) {
-	l.installCRDs()
+	box.CreateCRDs(l.t, l.api, "ciliumnetworkpolicies")
 	l.startKubelet()
 	for _, p := range pods {
 		app := oneOf(l.random, "web", "db", p.name+"-own")

@@ -18,11 +18,12 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	rest "github.com/weirnet/weir/pkg/api/client"
+	"github.com/weirnet/weir/test/box"
 )
 
 func TestWhyFollowsWorkloadsNamesRequestsAndPodsThatAreGone(t *testing.T) {
 	l := &whyLab{twin: startAPI(t)}
-	l.installCRDs()
+	box.CreateCRDs(l.t, l.api, "ciliumnetworkpolicies")
 	client, server := pods[0], pods[1]
 	for i, name := range []string{"web", "db", "web", "db"} {
 		l.request(http.MethodPatch, apiPods+"/"+pods[i].name, "metadata: {ownerReferences: [{apiVersion: apps/v1, kind: StatefulSet, name: %s, uid: %[1]s, controller: true}]}", name)

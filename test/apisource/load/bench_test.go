@@ -43,8 +43,7 @@ func BenchmarkChanges(b *testing.B) {
 // BenchmarkSizing measures an agent with the store crd, as the chart installs it, up to Kubernetes' limit.
 func BenchmarkSizing(b *testing.B) {
 	c := startCluster(b)
-	_, err := c.api.Kubectl("", "create", "--filename="+box.Tree(b, "operator/crds"))
-	require.NoError(b, err)
+	box.CreateCRDs(b, c.api, "*")
 	for _, pods := range []int{500, 5000, 20_000, 150_000} {
 		b.Run(fmt.Sprint("pods=", pods), func(b *testing.B) {
 			c.grow(b, pods, true)
@@ -56,8 +55,7 @@ func BenchmarkSizing(b *testing.B) {
 // BenchmarkRestart times an agent with the store crd from its start until it is ready, beside the last release.
 func BenchmarkRestart(b *testing.B) {
 	c := startCluster(b)
-	_, err := c.api.Kubectl("", "create", "--filename="+box.Tree(b, "operator/crds"))
-	require.NoError(b, err)
+	box.CreateCRDs(b, c.api, "*")
 	c.grow(b, 20_000, true)
 	releases := box.Releases(b)
 	for name, binaries := range map[string]string{"weir": "", "release": box.BuildFormer(b, releases[len(releases)-1])} {

@@ -25,7 +25,6 @@ import (
 
 const (
 	patience   = 5 * time.Minute
-	serverAddr = "127.0.0.1:6443"
 	noServices = "--service-cidrs="
 )
 
@@ -50,7 +49,7 @@ func (c *cluster) startNode(t testing.TB, binaries string, flags ...string) *nod
 		AgentFlags: slices.DeleteFunc(slices.Clone(flags), func(f string) bool { return !strings.Contains(f, "-entries=") }), // the first agent makes the maps
 		Files:      map[string]string{"a.yaml": "{apiVersion: v1, kind: Namespace, metadata: {name: a}}"}})}                  // a box starts from a folder
 	box.Sh(t, n.Node(), "ip link add up0 type veth peer name up1 && ip address add %s/16 dev up0 && ip link set up0 up && ip link set up1 up", ownAddress)
-	n.forward()
+	box.Forward(t, c.api, n.Node(), n.relay)
 	require.NoError(t, n.KillAgent())
 	n.Record.AgentArgs = append(append(n.Record.AgentArgs, "--source-dir=", "--kubeconfig="+c.api.Admin, "--routing=native"), flags...)
 	if !slices.Contains(flags, noServices) {
@@ -72,33 +71,9 @@ func (c *cluster) startNode(t testing.TB, binaries string, flags ...string) *nod
 	return n
 }
 
-// forward connects the loopback of the node to the API server.
-func (n *node) forward() {
-	var l net.Listener
-	require.NoError(n.t, n.Node().Do(func() (err error) {
-		l, err = net.Listen("tcp", serverAddr)
-		return err
-	}))
-	n.t.Cleanup(func() { _ = l.Close() })
-	go func() {
-		for agent, err := l.Accept(); err == nil; agent, err = l.Accept() {
-			go n.relay(agent)
-		}
-	}()
-}
-
-func (n *node) relay(agent net.Conn) {
+func (n *node) relay(agent net.Conn, server io.Reader) {
 	n.connections.Store(agent, nil)
 	defer n.connections.Delete(agent)
-	defer func() { _ = agent.Close() }()
-	server, err := n.cluster.api.Dial(n.t.Context(), "tcp", serverAddr)
-	if err != nil {
-		return
-	}
-	go func() {
-		_, _ = io.Copy(server, agent)
-		_ = server.Close()
-	}()
 	_, _ = io.Copy(pausable{agent, &n.paused}, server)
 }
 
