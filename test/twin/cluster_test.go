@@ -2,11 +2,13 @@ package twin
 
 import (
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -130,6 +132,7 @@ type cluster struct {
 	dir, bpfRoot  string
 	bin           string // the folder of agent and plugin
 	agents        []*apiserver.Process
+	kubeProxies   []*apiserver.Process
 	removed       bool // the agents do not start
 	masqueradeAll bool
 	wireGuards    []*apiserver.Process
@@ -181,7 +184,22 @@ func (c *cluster) start() {
 
 func (c *cluster) startKubeProxy(n host) {
 	cmd := c.api.KubeProxy(string(c.netns(n.name)), n.name, c.kubeProxy, "--cluster-cidr="+podCIDRs, fmt.Sprint("--masquerade-all=", c.masqueradeAll))
-	apiserver.Run(c.t, cmd, filepath.Join(c.dir, n.name+"-kube-proxy.log"))
+	c.kubeProxies = append(c.kubeProxies, apiserver.Run(c.t, cmd, filepath.Join(c.dir, n.name+"-kube-proxy.log")))
+}
+
+// awaitKubeProxies waits until each has listed the Services, and has tried to write their rules in both families.
+func (c *cluster) awaitKubeProxies() {
+	synced := regexp.MustCompile(`kubeproxy_sync_proxy_rules_duration_seconds_count{ip_family="IPv[46]"} [1-9]`)
+	for i, proxy := range c.kubeProxies {
+		proxy.Await(c.t, func() error {
+			curl := exec.CommandContext(c.t.Context(), "curl", "--noproxy", "*", "-sS", "--max-time", "10", "127.0.0.1:10249/metrics")
+			metrics, err := box.OutputIn(c.netns(nodes[i].name), curl)
+			if err == nil && len(synced.FindAllString(metrics, -1)) < 2 {
+				return errors.New("kube-proxy has not synced both families")
+			}
+			return err
+		})
+	}
 }
 
 func (c *cluster) addNetns(name string) {

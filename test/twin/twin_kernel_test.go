@@ -147,7 +147,7 @@ type play struct {
 
 // startAPI returns a twin without clusters.
 func startAPI(t *testing.T) *twin {
-	env := testutils.Kernel(t, append(apiserver.Needs("kube-proxy", "ip", "nft", "iptables", "wireguard-go"), testutils.File(debianPlugins+"/ptp"))...)
+	env := testutils.Kernel(t, append(apiserver.Needs("kube-proxy", "curl", "ip", "nft", "iptables", "wireguard-go"), testutils.File(debianPlugins+"/ptp"))...)
 	w := &twin{t: t, api: apiserver.Start(t, apiserver.Options{Netns: env.Path()}), counts: map[string]int{}, bpfRoot: env.BPFRoot, apiNetns: lab.Netns(env.Path())}
 	w.createHosts()
 	return w

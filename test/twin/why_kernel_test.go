@@ -139,8 +139,21 @@ func (l *whyLab) addSite(m mode) *site {
 		l.t.Cleanup(agent.Close)
 		s.clients, s.pages = append(s.clients, agent), append(s.pages, s.startPage(n))
 	}
+	if s.hasKubeProxy() {
+		l.wakeKubeProxies(s)
+	}
 	l.sites = append(l.sites, s)
 	return s
+}
+
+// wakeKubeProxies adds a Service without backends in each family. Unlike in a real cluster, no other Service changes
+// after kube-proxy's start. Its first sync runs while the node is being set up, and is the only one that it does not repeat
+// after a failure, so the node ports would stay closed for an hour.
+func (l *whyLab) wakeKubeProxies(s *site) {
+	s.awaitKubeProxies()
+	for family := range 2 {
+		l.createServices(&scenario{family: family, backends: pods[:1], ways: []way{clusterIP}, transport: tcp, event: firstUp})
+	}
 }
 
 func (l *whyLab) drawConnection() {
