@@ -246,7 +246,11 @@ func (s *enforced) scanHidesNothing(t *testing.T) {
 	}
 	assert.LessOrEqual(t, strings.Count(s.await(t, eventsOf(scanner), "PolicyDenied"), "\n"), 3)
 	assert.Subset(t, expected, series.FindAllString(s.denialMetrics(t, 0), -1))
-	assert.Less(t, strings.Count(s.run(t, 1, listDenials, "shop/late -> shop/closed 80/TCP, at ingress, [^(]*\n"), "\n"), 40)
+
+	// The list also has whatever earlier steps have left open, so its whole length says nothing about the scan.
+	list := s.run(t, 1, listDenials, "shop/late -> shop/closed 80/TCP, at ingress, [^(]*\n", "shop/scanner -> ")
+	ofScan := regexp.MustCompile(`(?m)^.*(scanner|target-|10\.99\.).*$`).FindAllString(list, -1)
+	assert.LessOrEqual(t, len(ofScan), 11, "ten denials and their command:\n%s", list)
 }
 
 // scan sends a datagram to each of 65,000 ports, which it spreads over the targets.
