@@ -3,8 +3,10 @@ package bothends
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"golang.org/x/sync/errgroup"
@@ -14,6 +16,7 @@ import (
 	"github.com/weirnet/weir/pkg/api/client"
 	"github.com/weirnet/weir/pkg/mesh"
 	"github.com/weirnet/weir/pkg/policy/target"
+	"github.com/weirnet/weir/pkg/policy/whytext"
 )
 
 const (
@@ -42,8 +45,7 @@ func (c Cluster) Explain(ctx context.Context, q Question) (gen.Explanation, erro
 	if err != nil {
 		return gen.Explanation{}, err
 	}
-	q.Request.Each = true
-	whole, err := agent.Why(ctx, q.From, q.To, q.Port, q.Proto, q.Request)
+	whole, err := askEach(ctx, agent, q.From, q.To, q.Port, q.Proto, q.Request)
 	if err != nil {
 		return whole, err
 	}
@@ -57,13 +59,28 @@ func (c Cluster) Explain(ctx context.Context, q Question) (gen.Explanation, erro
 	c.askGateways(ctx, connections)
 	c.complete(ctx, connections, ingress, q.Request)
 	for _, e := range connections {
-		conclude(e)
+		conclude(e, whytext.Wording(q.Request.Wording))
 	}
 
 	if len(whole.Parts) == 0 {
 		return connections[0].Explanation, ctx.Err()
 	}
 	return regroup(whole, connections), ctx.Err()
+}
+
+// askEach asks an agent for each connection of a question, with its outline.
+func askEach(ctx context.Context, agent *client.Client, from, to, port, proto string, r client.Request) (gen.Explanation, error) {
+	r.Each = true
+	whole, err := agent.Why(ctx, from, to, port, proto, r)
+	if err != nil {
+		return gen.Explanation{}, err
+	}
+
+	lacksOutline := func(e gen.Explanation) bool { return e.Outline == nil }
+	if lacksOutline(whole) || slices.ContainsFunc(whole.Parts, lacksOutline) {
+		return gen.Explanation{}, errors.New("the agent is too old for this command; upgrade it")
+	}
+	return whole, nil
 }
 
 // leader returns the agent of the source, or else that of the destination, or else any.
@@ -168,8 +185,7 @@ func askOwner(ctx context.Context, owner *client.Client, e *connection, d direct
 	if e.Port == 0 && !strings.HasPrefix(e.Proto, "ICMP") { // a protocol without ports
 		port = ""
 	}
-	r.Each = true
-	theirs, err := owner.Why(ctx, cmp.Or(e.From.Address, e.From.Name), cmp.Or(e.To.Address, e.To.Name), port, e.Proto, r)
+	theirs, err := askEach(ctx, owner, cmp.Or(e.From.Address, e.From.Name), cmp.Or(e.To.Address, e.To.Name), port, e.Proto, r)
 	if err != nil {
 		return err
 	}
@@ -188,8 +204,7 @@ func askThroughFrontend(ctx context.Context, owner *client.Client, e *connection
 		return err
 	}
 
-	r.Each = true
-	theirs, err := owner.Why(ctx, e.From.Address, frontend.Addr().String(), fmt.Sprint(frontend.Port()), e.Proto, r)
+	theirs, err := askEach(ctx, owner, e.From.Address, frontend.Addr().String(), fmt.Sprint(frontend.Port()), e.Proto, r)
 	for _, part := range theirs.Parts {
 		if part.Via != e.Via || part.To.Address != e.To.Address {
 			continue

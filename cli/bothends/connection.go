@@ -26,7 +26,7 @@ func connectionsOf(whole gen.Explanation) (all []*connection) {
 }
 
 func newConnection(e gen.Explanation) *connection {
-	outline := Outline(&e)
+	outline := e.Outline
 	e.Outline = nil
 	e.Text = ""
 

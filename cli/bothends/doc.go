@@ -5,9 +5,8 @@
 // answers. It then asks the other end's agent about each connection by its addresses, as a packet would arrive there.
 // That agent may be in another cluster of the mesh. The answers are joined as fields, and the text is printed last.
 //
-// Wording prints any explanation for people, also that of one agent or of "weir policy explain". It works on the fields
-// of an outline. An agent sends these only if it is asked with the parameter each; otherwise Outline reads them from
-// the text.
+// Each agent words its own direction, in the wording that the request names. An agent of 0.7.0 ignores that, and its
+// words are printed as they are.
 //
 // "weir why" calls the package with clients from cli/kubeclient, and pkg/why answers on the nodes.
 //

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/pkg/api/client"
+	"github.com/weirnet/weir/pkg/policy/whytext"
 )
 
 func TestAGatewayJudgesItsAddress(t *testing.T) {
@@ -31,7 +32,7 @@ func TestAGatewayJudgesItsAddress(t *testing.T) {
 	c.askGateways(t.Context(), connections)
 
 	afterDirections := func(e *connection) string {
-		conclude(e)
+		conclude(e, whytext.JSON)
 		return strings.SplitN(e.Text, "\n", 4)[3]
 	}
 	require.Equal(t, "n2", connections[0].To.JudgedOn)
@@ -66,7 +67,7 @@ func TestAGatewayThatDropsThePacketsMakesTheVerdictUnknown(t *testing.T) {
 	} {
 		e := newConnection(gen.Explanation{To: gen.Peer{Address: "203.0.113.10"}, Gateway: want.path, Outline: &gen.Outline{}})
 		c.askGateways(t.Context(), []*connection{e})
-		conclude(e)
+		conclude(e, whytext.JSON)
 
 		require.EqualValues(t, want.verdict, e.Verdict, e.Text)
 		require.Contains(t, e.Text, want.text)

@@ -85,7 +85,7 @@ func (d direction) adopt(e, theirs *connection) error {
 }
 
 // conclude sets the verdict from those of the directions, and prints the text.
-func conclude(e *connection) {
+func conclude(e *connection, wording whytext.Wording) {
 	e.PredictedEgress, e.PredictedIngress = nil, nil // each node was asked
 	switch {
 	case denies(e.Egress) || denies(e.Ingress):
@@ -96,16 +96,12 @@ func conclude(e *connection) {
 		e.Verdict = gen.VerdictAllow
 	}
 
-	e.fillAnswer()
-	e.Text = e.answer.String()
-}
-
-// fillAnswer copies the verdict and the gateway, which an outline lacks.
-func (e *connection) fillAnswer() {
+	e.answer.Style.Wording = wording
 	e.answer.Verdict = string(e.Verdict)
 	if e.Gateway.Policy != "" {
 		e.answer.Gateway = gateway.Path(e.Gateway).WithPolicy()
 	}
+	e.Text = e.answer.String()
 }
 
 func denies(j *gen.DirectionVerdict) bool { return j != nil && j.Verdict != gen.VerdictAllow }
@@ -133,8 +129,7 @@ func (d direction) deciders(e *connection) string {
 	paragraph := d.paragraph(e)
 	j := d.judgement(e)
 	if j == nil {
-		// Reasons that differ only in the name of the end are the same, however they are worded.
-		return fmt.Sprintln(paragraph.Decision, strings.ReplaceAll(paragraph.Reason, d.end(e).Name, ""))
+		return fmt.Sprintln(paragraph.Decision, paragraph.Reason)
 	}
 
 	reasons := fmt.Sprintln(j.Verdict, j.Rule.Text, j.Refusal, paragraph.Audited)
@@ -159,7 +154,7 @@ func regroup(whole gen.Explanation, each []*connection) gen.Explanation {
 		})
 	}
 
-	question := Outline(&whole).Question
+	question := whole.Outline.Question
 	whole.Outline = nil
 	whole.Parts = nil
 

@@ -18,6 +18,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/target"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/policy/whytext"
 	wtypes "github.com/weirnet/weir/pkg/types"
 )
 
@@ -55,28 +56,59 @@ func answerOf(d direction, verdict types.Verdict) target.Answer {
 	return a
 }
 
-// agentOf sends only the text, as older agents do, or else an outline with a text that nobody can read.
+// agentOf sends outlines, with texts that nobody can read. An older agent, of 0.7.0, ignores the parameter wording.
 func agentOf(t *testing.T, result target.Result, older bool) *client.Client {
-	strip := func(e *gen.Explanation) {
-		if older {
-			e.Outline = nil
-		} else {
-			e.Text = "reworded"
-		}
-	}
-
 	return fakeAgent(t, func(r *http.Request) gen.Explanation {
-		e := target.Explanations(result)[0]
-		if r.FormValue("each") == "true" {
-			e = target.Ungrouped(result)
+		var style whytext.Style
+		if !older {
+			style.Wording = whytext.Wording(r.FormValue("wording"))
 		}
 
-		strip(&e)
+		e := target.Ungrouped(result, style)
+		e.Text = "reworded"
 		for i := range e.Parts {
-			strip(&e.Parts[i])
+			e.Parts[i].Text = "reworded"
 		}
 		return e
 	})
+}
+
+// twoNodes is a cluster in which the source runs on n1, and the destination on n2.
+func twoNodes(n1, n2 *client.Client) Cluster {
+	agents := map[string]*client.Client{"n1": n1, "n2": n2}
+	return Cluster{Agent: func(node string) (*client.Client, error) { return agents[node], nil }}
+}
+
+func TestTheWordsOfAnOlderAgentStayAsTheyAre(t *testing.T) {
+	source := target.Result{Answers: []target.Answer{answerOf(egress, types.Deny)}}
+	source.Answers[0].To.JudgedOn = "n2"
+	destination := target.Result{Answers: []target.Answer{answerOf(ingress, types.Deny)}}
+	cluster := twoNodes(agentOf(t, source, false), agentOf(t, destination, true))
+
+	e, err := cluster.Explain(t.Context(), Question{Node: "n1", Request: client.Request{Wording: "terminal"}})
+	require.NoError(t, err)
+	require.Equal(t, gen.VerdictDeny, e.Verdict)
+	require.Equal(t, `t/a -> t/b 80/TCP: deny
+  egress of t/a: denied by enforcement mode always, and no rule allows it
+    would be allowed with a change (but the other end would still deny)
+  ingress of t/b: deny by enforcement mode always, and no rule allows it
+    would be allowed with a change (but the other end would still deny)
+`, e.Text)
+}
+
+func TestAnAgentWithoutOutlinesGivesNoVerdict(t *testing.T) {
+	source := target.Result{Answers: []target.Answer{answerOf(egress, types.Allow)}}
+	source.Answers[0].To.JudgedOn = "n2"
+	ancient := fakeAgent(t, func(*http.Request) gen.Explanation { return gen.Explanation{Verdict: gen.VerdictAllow} })
+	cluster := twoNodes(agentOf(t, source, false), ancient)
+
+	e, err := cluster.Explain(t.Context(), Question{Node: "n1", Request: client.Request{Wording: "pipe"}})
+	require.NoError(t, err)
+	require.EqualValues(t, whytext.Unknown, e.Verdict)
+	require.Contains(t, e.Text, "ingress of t/b: not checked, no verdict from the node n2: the agent is too old")
+
+	_, err = cluster.Explain(t.Context(), Question{Node: "n2"})
+	require.ErrorContains(t, err, "upgrade it")
 }
 
 func TestBothEndsAreJoined(t *testing.T) {

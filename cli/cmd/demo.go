@@ -191,11 +191,11 @@ func (a *app) explainPairs(ctx context.Context, l *lab.Lab, folder string, pairs
 		if err != nil {
 			return err
 		}
-		e, err := agent.Why(ctx, q.from, q.to, q.port, q.proto, client.Request{})
+		e, err := agent.Why(ctx, q.from, q.to, q.port, q.proto, client.Request{Wording: string(a.wording())})
 		if err != nil {
 			return err
 		}
-		text := a.explanationText(false, e)
+		text := e.Text
 		if brief {
 			text = a.briefExplanation(text, folder)
 		}

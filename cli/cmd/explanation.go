@@ -7,8 +7,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirnet/weir/api/v1/gen"
-	"github.com/weirnet/weir/cli/bothends"
 	"github.com/weirnet/weir/pkg/api/client"
+	"github.com/weirnet/weir/pkg/policy/target"
+	"github.com/weirnet/weir/pkg/policy/whytext"
 )
 
 // explanationHelp describes the output of "weir policy explain".
@@ -34,7 +35,7 @@ func requestFlags(r *client.Request, c *cobra.Command) *cobra.Command {
 
 // showExplanations prints explanations, of an agent or of a folder, and turns a
 // denial, also of a single part, into the answer no.
-func (a *app) showExplanations(c *cobra.Command, offline bool, es ...gen.Explanation) error {
+func (a *app) showExplanations(c *cobra.Command, es ...gen.Explanation) error {
 	var err error
 	switch {
 	case a.format == "json" && len(es) == 1:
@@ -60,7 +61,7 @@ func (a *app) showExplanations(c *cobra.Command, offline bool, es ...gen.Explana
 		}
 		err = a.rows("DIRECTION ROLE SAYS RULE PLACE WHY", lines)
 	default:
-		err = a.print(a.explanationText(offline, es...))
+		err = a.print(joinTexts(es))
 	}
 	for _, e := range es {
 		if err == nil && e.Verdict != gen.VerdictAllow {
@@ -70,18 +71,33 @@ func (a *app) showExplanations(c *cobra.Command, offline bool, es ...gen.Explana
 	return err
 }
 
-// explanationText prints explanations in sentences. offline says that no agent has given them.
-func (a *app) explanationText(offline bool, es ...gen.Explanation) (text string) {
-	wording := bothends.Wording{Offline: offline, OnTerminal: a.width > 0}
+// wording returns that for the standard output.
+func (a *app) wording() whytext.Wording {
+	if a.width > 0 {
+		return whytext.Terminal
+	}
+	return whytext.Pipe
+}
+
+// shownWording returns the wording in which showExplanations needs the texts.
+func (a *app) shownWording() whytext.Wording {
+	if a.format == "json" {
+		return whytext.JSON
+	}
+	return a.wording()
+}
+
+// joinTexts returns the texts of explanations, one after the other.
+func joinTexts(es []gen.Explanation) (text string) {
 	for _, e := range es {
-		text += strings.TrimRight(wording.Text(e), "\n") + "\n"
+		text += e.Text
 	}
 	return text
 }
 
 // failureText prints why an expectation is not met, without a line break at its end.
-func (a *app) failureText(problem string, es []gen.Explanation) string {
-	return strings.TrimRight(problem+"\n"+a.explanationText(true, es...), "\n")
+func (a *app) failureText(problem string, r target.Result) string {
+	return strings.TrimRight(problem+"\n"+joinTexts(explanations(r, a.wording())), "\n")
 }
 
 // explanationRows lists, for each direction, the rule that decided, the rules that

@@ -22,7 +22,7 @@ func (a *app) listing() listing {
 // remarkText prints a remark. A pipe gets its place and its text on one line, which editors and CI systems link to the file.
 func (a *app) remarkText(r ci.Remark) string {
 	if r.Failure != nil {
-		r.Text = r.Failure.Name() + "\n" + a.failureText(r.Failure.Problem, explanations(r.Failure.Result))
+		r.Text = r.Failure.Name() + "\n" + a.failureText(r.Failure.Problem, r.Failure.Result)
 	}
 	if a.width == 0 {
 		return remarkLine(r)
@@ -92,9 +92,9 @@ func outcomeFacts(t tense, o simulate.Outcome) (facts []layout.Fact) {
 
 	decidedBy := whytext.Participle(o.Verdict) + " by:"
 	for i, ref := range o.Refs {
-		// What follows the rule itself, such as the engine that enforces it, stays with it.
+		// The engine and the outcome's remark come at the end of each item.
+		remark := spell.Printable(ref.EngineRemark() + o.Remark)
 		ref.Engine = ""
-		remark := spell.Printable(strings.TrimPrefix(o.Rules[i], ref.String()))
 
 		switch {
 		case ref.Kind == types.KindPolicy:
@@ -112,10 +112,8 @@ func outcomeFacts(t tense, o simulate.Outcome) (facts []layout.Fact) {
 
 		case ref.Kind == types.KindNotIsolated && ref.Order != nil:
 			add("every tier " + t.passes + " it on" + remark)
-		case ref.Kind == types.KindNotIsolated && ref.Node:
-			add("no policy " + t.selects + " the node in this direction" + remark)
 		case ref.Kind == types.KindNotIsolated:
-			add("no policy " + t.selects + " the pod in this direction" + remark)
+			add("no policy " + t.selects + " the " + ref.Subject() + " in this direction" + remark)
 
 		default:
 			add(decidedBy, []string{spell.Printable(o.Rules[i])})

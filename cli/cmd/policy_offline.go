@@ -19,6 +19,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/target"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/policy/whytext"
 )
 
 // offline is the flags of commands that judge folders without an agent.
@@ -125,7 +126,7 @@ func (a *app) policyExplain() *cobra.Command {
 			if slices.ContainsFunc(result.Answers, func(a target.Answer) bool { return a.Judged() && cluster.Uncertain(a.Explanation) }) {
 				defer printWarning(c, "uncertain: the verdict rests on labels or port names that a made-up pod lacks; add the real pod with --context")
 			}
-			return a.showExplanations(c, true, explanations(result)...)
+			return a.showExplanations(c, explanations(result, a.shownWording())...)
 		}})
 	c.Flags().VarP(&folders, "folder", "f", "directory or file to read, or - for the standard input; may be repeated")
 	c.Flags().StringVar(&family, "family", "", "IPv4 or IPv6 (default: both, printed once if they agree)")
@@ -157,8 +158,8 @@ func folderNeedsFlag(c *cobra.Command, args []string) error {
 }
 
 // explanations gives a result the form of the API.
-func explanations(r target.Result) []gen.Explanation {
-	out := target.Explanations(r)
+func explanations(r target.Result, wording whytext.Wording) []gen.Explanation {
+	out := target.Explanations(r, whytext.Style{Wording: wording, Offline: true})
 	unnumber(out)
 	return out
 }

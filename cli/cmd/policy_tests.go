@@ -20,6 +20,8 @@ import (
 	"github.com/weirnet/weir/offline/folder"
 	"github.com/weirnet/weir/offline/testfile"
 	"github.com/weirnet/weir/offline/workspace"
+	"github.com/weirnet/weir/pkg/policy/target"
+	"github.com/weirnet/weir/pkg/policy/whytext"
 	"github.com/weirnet/weir/pkg/source"
 	"github.com/weirnet/weir/pkg/source/manifest"
 	"github.com/weirnet/weir/pkg/util/spell"
@@ -57,6 +59,8 @@ type testResult struct {
 	Problem      string            `json:"problem,omitempty"`
 	Explanations []gen.Explanation `json:"explanations,omitempty"` // of an expectation that failed
 	Cells        []string          `json:"cells,omitempty"`        // of a policy case that failed
+
+	result target.Result // from which the Explanations were made
 }
 
 func (a *app) policyTest() *cobra.Command {
@@ -199,7 +203,10 @@ func (r *testRun) folder(ctx context.Context, f *folder.Folder) error {
 			if r.judge != nil && one.Passed() {
 				one.Problem = r.askKernel(c, one.Result.Answers)
 			}
-			r.add(&suite, one.Case(t.Path), func(res *testResult) { res.Explanations = explanations(one.Result) })
+			r.add(&suite, one.Case(t.Path), func(res *testResult) {
+				res.Explanations = explanations(one.Result, whytext.JSON)
+				res.result = one.Result
+			})
 		}
 		suite.Took = time.Since(start)
 		r.report.Suites = append(r.report.Suites, suite)
@@ -305,7 +312,7 @@ func (a *app) writeResults(r *testRun) error {
 	failures := ""
 	for _, res := range r.results.Results {
 		if !res.Passed {
-			detail := a.failureText(res.Problem, res.Explanations)
+			detail := a.failureText(res.Problem, res.result)
 			if len(res.Cells) > 0 {
 				detail = strings.Join(res.Cells, "\n")
 			}

@@ -53,6 +53,8 @@ func (a *app) runWhy(c *cobra.Command, args []string, o *whyOptions) error {
 		return err
 	}
 	q.from, q.to = inNamespace(q.from, string(o.namespace)), inNamespace(q.to, string(o.namespace))
+	o.request.Wording = string(a.shownWording())
+
 	var e gen.Explanation
 	wanted, err := o.live.wanted()
 	switch {
@@ -65,7 +67,7 @@ func (a *app) runWhy(c *cobra.Command, args []string, o *whyOptions) error {
 	if err != nil {
 		return err
 	}
-	switch err := a.showExplanations(c, false, e); {
+	switch err := a.showExplanations(c, e); {
 	case e.Verdict != whytext.Unknown || !errors.Is(err, errNo):
 		return err
 	case doubtOf(e) != "":

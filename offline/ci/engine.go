@@ -85,9 +85,7 @@ func addOpenings(d *simulate.Difference, other simulate.Difference, remark strin
 			continue
 		}
 
-		for i := range c.New.Rules {
-			c.New.Rules[i] += remark
-		}
+		c.New.AddRemark(remark)
 		d.Changes = append(d.Changes, c)
 	}
 	slices.SortStableFunc(d.Changes, func(a, b simulate.Change) int { return int(a.Risk - b.Risk) })

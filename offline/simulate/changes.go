@@ -53,7 +53,16 @@ type Outcome struct {
 	Rules     []string `json:"rules"`
 	MoreRules int      `json:"moreRules,omitempty"` // the number of rules that are not listed
 
-	Refs []types.RuleRef `json:"-"` // one for each of Rules
+	Refs   []types.RuleRef `json:"-"` // one for each of Rules
+	Remark string          `json:"-"` // the end of each of Rules, after the text of its Ref
+}
+
+// AddRemark appends a text to each of the rules.
+func (o *Outcome) AddRemark(remark string) {
+	o.Remark += remark
+	for i := range o.Rules {
+		o.Rules[i] += remark
+	}
 }
 
 // maxRules is the most rules that an Outcome lists.

@@ -17,6 +17,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/otherengine"
 	"github.com/weirnet/weir/pkg/policy/target"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/policy/whytext"
 	"github.com/weirnet/weir/pkg/source"
 	wiretypes "github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/why"
@@ -154,6 +155,10 @@ func (h *Handlers) GetRule(_ context.Context, r gen.GetRuleRequestObject) (gen.G
 
 // GetWhy judges a connection.
 func (h *Handlers) GetWhy(_ context.Context, r gen.GetWhyRequestObject) (gen.GetWhyResponseObject, error) {
+	style := whytext.Style{Wording: whytext.Wording(value(r.Params.Wording))}
+	if !slices.Contains([]whytext.Wording{whytext.JSON, whytext.Pipe, whytext.Terminal}, style.Wording) {
+		return nil, v1.Errorf(v1.CodeInvalid, "give pipe or terminal", "wording %q is not known", style.Wording)
+	}
 	if h.src.Explainer == nil {
 		return nil, notReady("policies")
 	}
@@ -166,9 +171,9 @@ func (h *Handlers) GetWhy(_ context.Context, r gen.GetWhyRequestObject) (gen.Get
 		return nil, err
 	}
 	if each := r.Params.Each; each != nil && *each {
-		return gen.GetWhy200JSONResponse(target.Ungrouped(e)), nil
+		return gen.GetWhy200JSONResponse(target.Ungrouped(e, style)), nil
 	}
-	return gen.GetWhy200JSONResponse(target.Explanations(e)[0]), nil
+	return gen.GetWhy200JSONResponse(target.Explanations(e, style)[0]), nil
 }
 
 // question reads the parameters of GET /why.

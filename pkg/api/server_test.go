@@ -148,6 +148,7 @@ func TestFailuresHaveOneForm(t *testing.T) {
 		{"no body", "POST", "/v1/ipam", "", 400, v1.CodeInvalid, "JSON"},
 		{"a wrong type names the field", "POST", "/v1/ipam", `{"owner":"a","expires":"yes"}`, 400, v1.CodeInvalid, "expires"},
 		{"a missing parameter names it", "GET", "/v1/why?from=a/b", "", 400, v1.CodeInvalid, "to"},
+		{"an unknown wording", "GET", "/v1/why?from=a/b&to=a/c&port=80&wording=verse", "", 400, v1.CodeInvalid, "verse"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s.t = t

@@ -1355,7 +1355,7 @@ type NodeProbe struct {
 	Time   time.Time `json:"time"`
 }
 
-// Outline With the parameter each: the pieces of the text that no other field has, for a caller that joins the answers of several nodes. Their wording may change. Agents up to 0.5.0 send none.
+// Outline With the parameter each: the pieces of the text that no other field has, for a caller that joins the answers of several nodes. Their wording may change.
 type Outline struct {
 	Egress  DirectionOutline `json:"egress,omitempty,omitzero"`
 	Ingress DirectionOutline `json:"ingress,omitempty,omitzero"`
@@ -1936,6 +1936,9 @@ type GetWhyParams struct {
 
 	// Each Make a part of each connection, for a caller that asks the nodes of the other ends. The text of the whole is then only its first line, and each explanation has an outline.
 	Each *bool `form:"each,omitempty" json:"each,omitempty"`
+
+	// Wording Word the text and the outline as weir why prints them to a pipe or to a terminal. These words may change. Agents of 0.7.0 ignore it.
+	Wording *string `form:"wording,omitempty" json:"wording,omitempty"`
 }
 
 // PatchConfigJSONRequestBody defines body for PatchConfig for application/json ContentType.
@@ -5193,6 +5196,18 @@ func NewGetWhyRequest(server string, params *GetWhyParams) (*http.Request, error
 		if params.Each != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "each", *params.Each, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "boolean", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Wording != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "wording", *params.Wording, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -11536,6 +11551,19 @@ func (siw *ServerInterfaceWrapper) GetWhy(w http.ResponseWriter, r *http.Request
 			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "each"})
 		} else {
 			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "each", Err: err})
+		}
+		return
+	}
+
+	// ------------- Optional query parameter "wording" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "wording", r.URL.Query(), &params.Wording, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		var requiredError *runtime.RequiredParameterError
+		if errors.As(err, &requiredError) {
+			siw.ErrorHandlerFunc(w, r, &RequiredParamError{ParamName: "wording"})
+		} else {
+			siw.ErrorHandlerFunc(w, r, &InvalidParamFormatError{ParamName: "wording", Err: err})
 		}
 		return
 	}

@@ -250,7 +250,8 @@ type Request struct {
 
 	EngineKinds []string // the further kinds that it enforces
 
-	Each bool // each connection of a question about many ends is a part of its own
+	Each    bool   // each connection of a question about many ends is a part of its own
+	Wording string // of the text: "pipe" or "terminal"; empty: that of the JSON
 }
 
 // Why asks which rules decide a connection, or a request on it; port and proto may be empty.
@@ -259,6 +260,7 @@ func (c *Client) Why(ctx context.Context, from, to, port, proto string, r Reques
 		HTTP: optional(r.HTTP), Host: optional(r.Host), Header: r.Headers, DNS: optional(r.DNS), ServerName: optional(r.ServerName)}
 	p.Engine = optional(r.Engine)
 	p.EngineKind = r.EngineKinds
+	p.Wording = optional(r.Wording)
 	if r.Each {
 		p.Each = &r.Each
 	}

@@ -160,20 +160,3 @@ func (r *Request) match(s types.L7Set, server labels.LabelArray) (l7.Decision, e
 	}
 	return d, nil
 }
-
-func (p *Proxied) outline(out *whytext.End) {
-	switch {
-	case p.Refusal != "":
-		out.Decision = fmt.Sprintf("deny in the %s proxy, because %s", p.Parser, p.Refusal)
-	case p.AllowedBy != nil:
-		out.Decision = fmt.Sprintf("allow in the %s proxy by %s", p.Parser, p.AllowedBy)
-	default:
-		out.Decision = fmt.Sprintf("allow as far as the %s rules say", p.Parser)
-	}
-	for _, r := range p.Rules {
-		out.Details = append(out.Details, fmt.Sprintf("allowed: %s by %s", r.Requests, r.Ref))
-	}
-	for _, h := range p.Mismatches {
-		out.Details = append(out.Details, fmt.Sprintf("header %s does not match: %s", h.Name, h.Mismatch))
-	}
-}

@@ -22,11 +22,15 @@ func PortText(proto wtypes.Proto, port uint16) string {
 }
 
 // String prints the explanation for people.
-func (e Explanation) String() string { return e.Outline().String() }
+func (e Explanation) String() string { return e.Outline(whytext.Style{}).String() }
 
-// Outline returns the pieces that String prints.
-func (e Explanation) Outline() whytext.Answer {
-	out := whytext.Answer{Question: fmt.Sprintf("%s -> %s %s", e.From.Name, e.To.Name, PortText(e.Proto, e.Port)), Verdict: e.Verdict.String()}
+// Outline words the explanation.
+func (e Explanation) Outline(style whytext.Style) whytext.Answer {
+	out := whytext.Answer{
+		Question: fmt.Sprintf("%s -> %s %s", e.From.Name, e.To.Name, PortText(e.Proto, e.Port)),
+		Verdict:  e.Verdict.String(),
+		Style:    style,
+	}
 	if e.Request != nil {
 		out.Question += fmt.Sprintf(", %s", e.Request)
 	}
@@ -42,26 +46,24 @@ func (e Explanation) Outline() whytext.Answer {
 	if e.From.Masqueraded {
 		out.Notes = append(out.Notes, "the address is the node's own, but stands for a client that the node has masqueraded, so it counts as world")
 	}
-	out.Egress = e.Egress.outline(e.From)
-	out.Ingress = e.Ingress.outline(e.To)
+	out.Egress = e.Egress.outline(e.From, style)
+	out.Ingress = e.Ingress.outline(e.To, style)
 	if e.Egress != nil && e.Ingress != nil && e.Egress.Proxy != nil && e.Ingress.Proxy != nil && e.Egress.Proxy.Parser != e.Ingress.Proxy.Parser {
 		out.Remarks = append(out.Remarks, fmt.Sprintf("the source has %s rules and the destination %s rules, and no traffic matches both", e.Egress.Proxy.Parser, e.Ingress.Proxy.Parser))
 	}
 	return out
 }
 
-func (j *Judgement) outline(end Peer) (out whytext.End) {
+func (j *Judgement) outline(end Peer, style whytext.Style) (out whytext.End) {
 	out.Name = end.Name
 	if j == nil {
 		out.Reason = end.Reason
 		return out
 	}
 	out.Denies = j.Verdict == types.Deny
-	if j.Proxy != nil {
-		j.Proxy.outline(&out)
-	} else {
-		out.Decision = fmt.Sprintf("%s by %s", j.Verdict, j.Rule.Ref)
-	}
+	cause, details := j.cause(style)
+	out.Decision, out.Details = style.Verdict(j.Verdict.String())+cause, details
+
 	if end.Predicted != "" {
 		out.Details = append(out.Details, fmt.Sprintf("judged from this node's copy of pods and policies; node %s enforces it, and was not asked for policies or settings of its own", end.Predicted))
 	}
@@ -88,12 +90,61 @@ func (j *Judgement) outline(end Peer) (out whytext.End) {
 		for i, r := range j.Isolating {
 			names[i] = r.String()
 		}
-		out.Details = append(out.Details, fmt.Sprintf("isolated by %s", strings.Join(names, ", ")))
+		if style.Wording != whytext.Terminal { // a terminal gets a line for each
+			names = []string{strings.Join(names, ", ")}
+		}
+		for _, name := range names {
+			out.Details = append(out.Details, "isolated by "+name)
+		}
 	}
 	for _, c := range j.Changes {
 		out.Changes = append(out.Changes, whytext.Change{Text: c.Text, Alone: c.Alone})
 	}
 	return out
+}
+
+// cause returns the words that follow the verdict of a direction, and the lines below them.
+func (j *Judgement) cause(style whytext.Style) (cause string, details []string) {
+	rule := j.Rule.Ref
+	switch {
+	case j.Proxy != nil:
+		return j.Proxy.cause(), j.Proxy.details()
+
+	case style.Wording == whytext.JSON: // it names a default like any other rule
+
+	case rule.Kind == types.KindNotIsolated && rule.Order != nil:
+		return ", because every tier has passed it on" + rule.EngineRemark(), nil
+
+	case rule.Kind == types.KindNotIsolated:
+		return fmt.Sprintf(", because no %s policy selects this %s%s", j.Direction, rule.Subject(), rule.EngineRemark()), nil
+
+	case rule.Kind == types.KindDefaultDeny && rule.Order == nil:
+		for _, policy := range rule.Isolated {
+			details = append(details, "the "+rule.Subject()+" is selected by "+policy.Placed()+rule.EngineRemark())
+		}
+		return ", because no rule allows it (default deny)", details
+	}
+	return " by " + rule.String(), nil
+}
+
+func (p *Proxied) cause() string {
+	switch {
+	case p.Refusal != "":
+		return fmt.Sprintf(" in the %s proxy, because %s", p.Parser, p.Refusal)
+	case p.AllowedBy != nil:
+		return fmt.Sprintf(" in the %s proxy by %s", p.Parser, p.AllowedBy)
+	}
+	return fmt.Sprintf(" as far as the %s rules say", p.Parser)
+}
+
+func (p *Proxied) details() (lines []string) {
+	for _, r := range p.Rules {
+		lines = append(lines, fmt.Sprintf("allowed: %s by %s", r.Requests, r.Ref))
+	}
+	for _, h := range p.Mismatches {
+		lines = append(lines, fmt.Sprintf("header %s does not match: %s", h.Name, h.Mismatch))
+	}
+	return lines
 }
 
 // Outcome returns "allowed" or "denied", for a final verdict in a sentence.

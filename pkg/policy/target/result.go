@@ -52,12 +52,14 @@ func (a Answer) Verdict() string {
 }
 
 // Text prints the explanation with that verdict.
-func (a Answer) Text() string { return a.Outline().String() }
+func (a Answer) Text() string { return a.Outline(whytext.Style{}).String() }
 
-// Outline returns the pieces that Text prints.
-func (a Answer) Outline() whytext.Answer {
-	out := a.Explanation.Outline()
+// Outline words the explanation, with what is known about the way between the ends.
+func (a Answer) Outline(style whytext.Style) whytext.Answer {
+	out := a.Explanation.Outline(style)
 	out.Verdict = a.Verdict()
+	out.Egress.IsOutside = a.From.Labels.HasWorld()
+	out.Ingress.IsOutside = a.To.Labels.HasWorld()
 	if a.Gateway.Policy != "" {
 		out.Gateway = a.Gateway.WithPolicy()
 	}
@@ -138,18 +140,24 @@ func (r Result) Parts() []Part {
 // String prints the result for people. For many ends it prints the verdict of the whole,
 // the connections of each part, and then the explanation of one connection of each part.
 func (r Result) String() string {
-	var b strings.Builder
-	if !r.Many() {
-		for _, a := range r.Answers {
-			if text := a.Text(); text != b.String() {
-				b.WriteString(text)
-			}
-		}
-		return b.String()
+	if r.Many() {
+		return r.summary(whytext.Style{})
 	}
+
+	var b strings.Builder
+	for _, a := range r.Answers {
+		if text := a.Text(); text != b.String() {
+			b.WriteString(text)
+		}
+	}
+	return b.String()
+}
+
+// summary prints a result about many ends.
+func (r Result) summary(style whytext.Style) string {
 	var parts []whytext.Explained
 	for _, p := range r.Parts() {
-		parts = append(parts, p.Outline().For(p.Connections))
+		parts = append(parts, p.Outline(style).For(p.Connections))
 	}
 	return whytext.Summary(r.From+" -> "+r.To, r.Verdict(), parts, r.Notes)
 }

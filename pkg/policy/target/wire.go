@@ -7,19 +7,20 @@ import (
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/explain"
+	"github.com/weirnet/weir/pkg/policy/whytext"
 )
 
 // Explanations converts a result. A question about many ends gives one explanation with
 // parts. Any other gives one for each family, or a single one if the families agree.
-func Explanations(r Result) []gen.Explanation {
+func Explanations(r Result, style whytext.Style) []gen.Explanation {
 	if r.Many() {
-		whole := wholeModel(r, r.Parts(), r.String())
+		whole := wholeModel(r, r.Parts(), r.summary(style), style)
 		FillConsensus(&whole)
 		return []gen.Explanation{whole}
 	}
 	var out []gen.Explanation
 	for _, a := range r.Answers {
-		if m := answerModel(a); len(out) == 0 || out[0].Text != m.Text {
+		if m := answerModel(a, style); len(out) == 0 || out[0].Text != m.Text {
 			out = append(out, m)
 		}
 	}
@@ -33,11 +34,11 @@ func Explanations(r Result) []gen.Explanation {
 
 // Ungrouped converts a result about many ends with one part for each connection, and only the first line of the text.
 // Any other result gives the first of its Explanations. Each explanation has an outline.
-func Ungrouped(r Result) gen.Explanation {
+func Ungrouped(r Result, style whytext.Style) gen.Explanation {
 	if !r.Many() {
-		families := Explanations(r)
+		families := Explanations(r, style)
 		first := families[0]
-		first.Outline = outlineModel(r.Answers[0])
+		first.Outline = outlineModel(r.Answers[0].Outline(style))
 		if len(families) > 1 {
 			first.Outline.Question = r.Answers[0].Family + " " + first.Outline.Question
 		}
@@ -50,16 +51,15 @@ func Ungrouped(r Result) gen.Explanation {
 	}
 
 	question := r.From + " -> " + r.To
-	whole := wholeModel(r, parts, question+": "+r.Verdict()+"\n")
+	whole := wholeModel(r, parts, question+": "+r.Verdict()+"\n", style)
 	whole.Outline = &gen.Outline{Question: question}
 	for i, a := range r.Answers {
-		whole.Parts[i].Outline = outlineModel(a)
+		whole.Parts[i].Outline = outlineModel(a.Outline(style))
 	}
 	return whole
 }
 
-func outlineModel(a Answer) *gen.Outline {
-	o := a.Outline()
+func outlineModel(o whytext.Answer) *gen.Outline {
 	return &gen.Outline{
 		Question:        o.Question,
 		Notes:           o.Notes,
@@ -70,23 +70,24 @@ func outlineModel(a Answer) *gen.Outline {
 	}
 }
 
-func wholeModel(r Result, parts []Part, text string) gen.Explanation {
+func wholeModel(r Result, parts []Part, text string, style whytext.Style) gen.Explanation {
 	to, _, _ := strings.Cut(r.To, " ")
 	first := r.Answers[0].Explanation
 	whole := gen.Explanation{From: gen.Peer{Name: r.From}, To: gen.Peer{Name: to}, Port: first.Port, Proto: first.Proto.String(),
 		Verdict: gen.Verdict(r.Verdict()), Notes: r.Notes, Text: text}
 	for _, p := range parts {
-		part := answerModel(p.Answer)
+		part := answerModel(p.Answer, style)
 		part.Connections = p.Connections
 		whole.Parts = append(whole.Parts, part)
 	}
 	return whole
 }
 
-func answerModel(a Answer) gen.Explanation {
+func answerModel(a Answer, style whytext.Style) gen.Explanation {
 	e := a.Explanation
-	out := gen.Explanation{From: endModel(a.From), To: endModel(a.To), Port: e.Port, Proto: e.Proto.String(), Text: a.Text(), Encryption: a.Encryption.String(),
+	out := gen.Explanation{From: endModel(a.From), To: endModel(a.To), Port: e.Port, Proto: e.Proto.String(), Encryption: a.Encryption.String(),
 		Via: a.Via, Doubt: a.Doubt, Verdict: gen.Verdict(a.Verdict()), Egress: judgementModel(e.Egress), Ingress: judgementModel(e.Ingress)}
+	out.Text = a.Outline(style).String()
 	out.Gateway = gen.EgressPath(a.Gateway)
 	if a.From.Predicted != "" {
 		out.Egress, out.PredictedEgress = nil, out.Egress

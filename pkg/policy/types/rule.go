@@ -239,16 +239,29 @@ func (r RuleRef) PartPath() string {
 	return fmt.Sprintf(".toPorts[%d]", r.Part-1)
 }
 
+// Subject returns "pod" or "node", whichever a default applies to.
+func (r RuleRef) Subject() string {
+	if r.Node {
+		return "node"
+	}
+	return "pod"
+}
+
+// EngineRemark returns the words that name another engine after its rule, and nothing for a rule that Weir enforces.
+func (r RuleRef) EngineRemark() string {
+	if r.Engine == "" {
+		return ""
+	}
+	return ", which " + r.Engine + " enforces"
+}
+
 // String prints one line for people: the policy, the rule and its place.
 func (r RuleRef) String() string {
-	if engine := r.Engine; engine != "" {
+	if remark := r.EngineRemark(); remark != "" {
 		r.Engine = ""
-		return r.String() + ", which " + engine + " enforces"
+		return r.String() + remark
 	}
-	subject := "pod"
-	if r.Node {
-		subject = "node"
-	}
+	subject := r.Subject()
 	switch r.Kind {
 	case KindPolicy:
 		s := fmt.Sprintf("%s %s[%d]", r.Resource, r.Section, r.Index) + r.PartPath()

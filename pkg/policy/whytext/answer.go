@@ -20,7 +20,8 @@ type Answer struct {
 	Gateway           string // continues "it", as in "leaves by n2"; empty: no egress gateway
 	MayEndAtGateway   bool
 	Remarks           []string
-	OfCluster         bool // it joins the answers of several agents, so there is no "this node"
+	OfCluster         bool  // it joins the answers of several agents, so there is no "this node"
+	Style             Style // in which the decisions are worded
 }
 
 // Judgement is what a node says about one direction; see DirectionOutline of the REST API.
@@ -35,6 +36,7 @@ type Judgement struct {
 // End is the paragraph about one direction.
 type End struct {
 	Judgement
+	IsOutside   bool // it is outside the cluster
 	Denies      bool
 	Changes     []Change
 	OtherDenies bool   // the other end's own node says so
@@ -75,11 +77,7 @@ func (a Answer) String() string {
 
 func (a Answer) writeEnd(b *strings.Builder, direction string, e End) {
 	if e.Decision == "" {
-		noPod := e.Name + " is not a pod"
-		if !a.OfCluster {
-			noPod += " of this node"
-		}
-		fmt.Fprintf(b, "  %s of %s: not judged, %s\n", direction, e.Name, cmp.Or(e.Reason, noPod))
+		fmt.Fprintf(b, "  %s of %s: %s\n", direction, e.Name, a.withoutDecision(e))
 		return
 	}
 
@@ -87,8 +85,9 @@ func (a Answer) writeEnd(b *strings.Builder, direction string, e End) {
 	writeLines(b, "    ", e.Details...)
 
 	for _, c := range e.Changes {
+		c.Alone = c.Alone && !e.OtherDenies
 		switch {
-		case e.Denies && e.OtherDenies:
+		case e.Denies && e.OtherDenies && a.Style.Wording == JSON:
 			fmt.Fprintf(b, "    would be allowed %s (but the other end denies too)\n", c.Text)
 		case e.Denies:
 			fmt.Fprintf(b, "    would be allowed %s\n", c)
@@ -100,6 +99,26 @@ func (a Answer) writeEnd(b *strings.Builder, direction string, e End) {
 	if e.Origin != "" {
 		writeLines(b, "    ", e.Origin)
 	}
+}
+
+// withoutDecision says why an end has no verdict. Only offline is it certain that nobody else has one.
+func (a Answer) withoutDecision(e End) string {
+	reason := e.Reason
+	if reason == "" && a.OfCluster {
+		reason = e.Name + " is not a pod"
+	}
+
+	switch {
+	case a.Style.Wording == JSON:
+		return "not judged, " + cmp.Or(reason, e.Name+" is not a pod of this node")
+	case reason != "":
+		return "not checked, " + reason
+	case !a.Style.Offline:
+		return "not checked, because it is not a pod of this node"
+	case e.IsOutside:
+		return "no policy applies, because it is outside the cluster"
+	}
+	return "no policy applies, because it is not a pod"
 }
 
 func writeLines(b *strings.Builder, indent string, lines ...string) {
