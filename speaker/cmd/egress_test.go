@@ -1,9 +1,9 @@
 package cmd
 
 import (
+	"fmt"
 	"net/netip"
 	"os"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -131,8 +131,8 @@ func TestAGatewayAnnouncesOnlyWhatItCanServe(t *testing.T) {
 			require.Equal(t, c.way == "L2", len(moving.devices) > 0)
 			require.Equal(t, c.unfit, r.own.IsUnfit("group"))
 			require.Equal(t, map[string]string{"": "n2", "none": "", "n3": "n3"}[c.gateway], r.gateways["group"])
-			require.Contains(t, strings.Join(r.warnings, "\n"), c.warning)
-			require.Equal(t, c.warning == "", len(r.warnings) == 0, r.warnings)
+			require.Contains(t, fmt.Sprint(r.problems), c.warning)
+			require.Equal(t, c.warning == "", len(r.problems) == 0, r.problems)
 		})
 	}
 }

@@ -27,7 +27,6 @@ type round struct {
 	bareDevices []string // see speaker.Status
 
 	results    map[netip.Addr][]speaker.Announcement
-	warnings   []string
 	problems   []speaker.Problem      // see speaker.Status
 	claims     map[speaker.Claim]bool // this node announces them, and others may rely on that
 	heldBack   map[netip.Addr]bool    // in favour of a rival, or to ask for one
@@ -40,7 +39,7 @@ func newRound(p speaker.Plan, served speaker.Served) *round {
 		now:      time.Now(),
 		served:   served,
 		results:  map[netip.Addr][]speaker.Announcement{},
-		warnings: slices.Clone(p.Warnings),
+		problems: p.AllProblems(),
 		claims:   map[speaker.Claim]bool{},
 		heldBack: map[netip.Addr]bool{},
 
@@ -83,7 +82,6 @@ func (r *round) decide(c speaker.Claim, held, asked bool) speaker.Decision {
 }
 
 func (r *round) warn(p speaker.Problem) {
-	r.warnings = append(r.warnings, p.String())
 	r.problems = append(r.problems, p)
 }
 
@@ -104,16 +102,17 @@ func (r *round) isUnannounced(addr netip.Addr, node string) bool {
 }
 
 func (r *round) status(node string) speaker.Status {
-	slices.Sort(r.warnings)
 	slices.SortFunc(r.problems, func(a, b speaker.Problem) int { return cmp.Compare(a.String(), b.String()) })
 
 	status := speaker.Status{
 		Services:    map[string][]speaker.Announcement{},
-		Warnings:    slices.Compact(r.warnings),
 		Problems:    slices.Compact(r.problems),
 		BareDevices: r.bareDevices,
 		Overdue:     r.overdue,
 		Gateways:    r.gateways,
+	}
+	for _, p := range status.Problems {
+		status.Warnings = append(status.Warnings, p.String())
 	}
 
 	for _, addr := range slices.SortedFunc(maps.Keys(r.Addresses), netip.Addr.Compare) {

@@ -39,9 +39,10 @@ func (p *Plan) addSessions(c lbconfig.Cluster, nodeLabels map[string]string, exp
 			continue
 		}
 		if chosen != "" {
-			p.Warnings = append(p.Warnings, fmt.Sprintf(
-				"%s %s is ignored on this node, which the older %s selects too; separate their nodeSelectors",
-				o.Kind.Name, o.Name, chosen))
+			p.warn(Problem{
+				Subject: fmt.Sprintf("%s %s is ignored on this node, which the older %s selects too", o.Kind.Name, o.Name, chosen),
+				Fix:     "separate their nodeSelectors",
+			})
 			continue
 		}
 
@@ -50,9 +51,10 @@ func (p *Plan) addSessions(c lbconfig.Cluster, nodeLabels map[string]string, exp
 			for _, peer := range instance.Peers {
 				config := configs[peer.ConfigRef.Name]
 				if config == nil || len(config.Families) == 0 {
-					p.Warnings = append(p.Warnings, fmt.Sprintf(
-						"the BGP peer %s has no CiliumBGPPeerConfig with families, so it gets no session; check its peerConfigRef",
-						peer.Name))
+					p.warn(Problem{
+						Subject: "the BGP peer " + peer.Name + " has no CiliumBGPPeerConfig with families, so it gets no session",
+						Fix:     "check its peerConfigRef",
+					})
 					continue
 				}
 

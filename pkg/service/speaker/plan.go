@@ -21,7 +21,8 @@ type Plan struct {
 	Sessions  []Session               `json:"sessions"`
 	Pending   map[string]string       `json:"pending"` // why a Service has no address, by NAMESPACE/NAME
 	Warnings  []string                `json:"warnings"`
-	Pools     map[string][]Range      `json:"pools,omitempty"` // the enabled ones, by name
+	Problems  []Problem               `json:"problems,omitempty"` // repeat Warnings as fields; see AllProblems
+	Pools     map[string][]Range      `json:"pools,omitempty"`    // the enabled ones, by name
 }
 
 // Complete reports whether a stored plan has all addresses that it refers to.
@@ -76,11 +77,12 @@ func MakePlan(c lbconfig.Cluster, node string) Plan {
 	}
 
 	if len(p.Nodes[node]) == 0 {
-		p.Warnings = append(p.Warnings, "the speaker finds no Node "+node+" with an address; check its --node-name")
+		p.warn(Problem{Subject: "the speaker finds no Node " + node + " with an address", Fix: "check its --node-name"})
 	}
 	for _, o := range c.Objects {
 		if o.Problem != "" {
-			p.Warnings = append(p.Warnings, o.Kind.Name+" "+o.Name+": "+o.Problem)
+			object := o.Kind.Name + " " + o.Name
+			p.warn(Problem{Subject: object, Cause: o.Problem, Fix: "correct it with kubectl edit " + object})
 		}
 	}
 	return p

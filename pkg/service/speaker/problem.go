@@ -1,6 +1,6 @@
 package speaker
 
-import "strings"
+import "cmp"
 
 // Problem is a warning of the speaker.
 type Problem struct {
@@ -27,23 +27,27 @@ func (p Problem) String() string {
 	return p.Text() + "; " + p.Fix
 }
 
-// AllProblems has one for each of the Warnings. Those of a stored plan, and all of a speaker up to 0.5.0, come without
-// fields, and are read as "SUBJECT: CAUSE; FIX".
-func (s Status) AllProblems() []Problem {
-	withFields := map[string]Problem{}
-	for _, p := range s.Problems {
-		withFields[p.String()] = p
+// AllProblems has one for each of the Warnings.
+func (s Status) AllProblems() []Problem { return withFields(s.Warnings, s.Problems) }
+
+// AllProblems has one for each of the Warnings.
+func (p Plan) AllProblems() []Problem { return withFields(p.Warnings, p.Problems) }
+
+func (p *Plan) warn(problem Problem) {
+	p.Warnings = append(p.Warnings, problem.String())
+	p.Problems = append(p.Problems, problem)
+}
+
+// withFields returns the problem of each warning. A speaker of 0.7.0 writes the warnings of its plan without fields,
+// so the whole text is their subject.
+func withFields(warnings []string, problems []Problem) (all []Problem) {
+	byText := map[string]Problem{}
+	for _, p := range problems {
+		byText[p.String()] = p
 	}
 
-	var all []Problem
-	for _, warning := range s.Warnings {
-		p, ok := withFields[warning]
-		if !ok {
-			text, fix, _ := strings.Cut(warning, "; ")
-			subject, cause, _ := strings.Cut(text, ": ")
-			p = Problem{Subject: subject, Cause: cause, Fix: fix}
-		}
-		all = append(all, p)
+	for _, warning := range warnings {
+		all = append(all, cmp.Or(byText[warning], Problem{Subject: warning}))
 	}
 	return all
 }
