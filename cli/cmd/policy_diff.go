@@ -144,8 +144,8 @@ func (a *app) printDiff(d diffAnswer) error {
 // markdownSummary returns what render.DiffText writes after the changes.
 func markdownSummary(d simulate.Difference) string {
 	var b strings.Builder
-	_ = render.DiffText(&b, d) // a Builder does not fail
-	return strings.TrimPrefix(b.String(), changesInReports(d))
+	_ = render.DiffFooter(&b, d) // a Builder does not fail
+	return b.String()
 }
 
 func (d diffAnswer) markdown(w io.Writer) error {

@@ -296,22 +296,7 @@ func describe(rs []labels.Requirement) string {
 	}
 	out := make([]string, len(rs))
 	for i, r := range rs {
-		out[i] = r.Text(writtenKey(r))
+		out[i] = r.Text(r.WrittenKey())
 	}
 	return strings.Join(out, ", ")
-}
-
-// writtenKey returns the key of a requirement without what the translation has added.
-func writtenKey(r labels.Requirement) string {
-	key := r.Key
-	if label, ok := strings.CutPrefix(key, labels.KeyNamespaceLabels+"."); ok {
-		key = "namespace label " + label
-	} else if key == labels.KeyPodNamespace {
-		key = "namespace"
-	}
-
-	if r.Source == labels.SourceK8s || r.Source == labels.SourceAny {
-		return key
-	}
-	return r.Source + ":" + key
 }

@@ -308,6 +308,11 @@ func DiffText(w io.Writer, d simulate.Difference) error {
 	if err := DiffList(w, d, true); err != nil || d.Empty() {
 		return err
 	}
+	return DiffFooter(w, d)
+}
+
+// DiffFooter writes what DiffText writes after the changes: an empty line, and the summary in Markdown.
+func DiffFooter(w io.Writer, d simulate.Difference) error {
 	b := bufio.NewWriter(w)
 	b.WriteByte('\n')
 	summary(b, d, 3)

@@ -99,7 +99,7 @@ func nodeInWords(e *plan.Exit) string {
 	if selector.IsEmpty() {
 		return "a node"
 	}
-	return "a node with " + strings.ReplaceAll(selector.String(), labels.SourceNode+":", "")
+	return "a node with " + selector.Text(func(r labels.Requirement) string { return r.Key })
 }
 
 // Gateway returns the way of a connection through an egress gateway.

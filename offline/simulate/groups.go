@@ -268,12 +268,15 @@ func unite(regions []target.Region) []target.Region {
 
 // regionName prints "10.0.0.0/8" or "world (except 10.0.0.0/8)".
 func regionName(r target.Region) string {
-	name, except, has := strings.Cut(r.String(), " ")
 	if r.Prefix.Bits() == 0 {
-		name = target.World
+		return withExceptions(target.World, r)
 	}
-	if has {
-		name += " (" + except + ")"
+	return withExceptions(r.Prefix.String(), r)
+}
+
+func withExceptions(name string, r target.Region) string {
+	if len(r.Except) > 0 {
+		name += " (" + r.Exceptions() + ")"
 	}
 	return name
 }

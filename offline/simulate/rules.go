@@ -26,7 +26,7 @@ func (c ownedClause) inWords() rulediff.Clause {
 
 	// "world" would hide that a CIDR covers only one address family.
 	if cidr := c.who.CIDR; cidr != nil && cidr.Prefix.Bits() == 0 {
-		out.Peer = cidr.Prefix.String() + strings.TrimPrefix(out.Peer, target.World)
+		out.Peer = withExceptions(cidr.Prefix.String(), target.Region{Prefix: cidr.Prefix, Except: cidr.Except})
 	}
 	return out
 }

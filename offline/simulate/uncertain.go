@@ -331,20 +331,13 @@ func (c ownedClause) mayBeRestrictedBy(o ownedClause) bool {
 	return c.direction == o.direction && restricts && mayShareSubject
 }
 
-var withoutSources = strings.NewReplacer(
-	"k8s:", "",
-	"any:", "",
-	labels.KeyNamespaceLabels+".", "namespace label ",
-	labels.KeyPodNamespace, "namespace",
-)
-
 // inWords leaves out what every pod has: the cluster's name, and some namespace.
 func inWords(s labels.Selector) string {
 	anyNamespace := func(r labels.Requirement) bool { return r.Key == labels.KeyPodNamespace && r.Operator == labels.Exists }
 	all := s.Requirements()
 	own := slices.DeleteFunc(slices.Clone(all), func(r labels.Requirement) bool { return r.Key == labels.KeyCluster || anyNamespace(r) })
 
-	text := withoutSources.Replace(labels.NewSelector(own...).String())
+	text := labels.NewSelector(own...).Text(labels.Requirement.WrittenKey)
 	switch {
 	case !slices.ContainsFunc(all, anyNamespace) || slices.ContainsFunc(own, isAboutNamespace):
 		return text
@@ -370,7 +363,7 @@ func otherClusters(subject, peer labels.Selector) string {
 		}
 		return ""
 	}
-	return " with " + strings.ReplaceAll(withoutSources.Replace(theirs.String()), labels.KeyCluster, "cluster")
+	return " with " + theirs.Text(func(labels.Requirement) string { return "cluster" })
 }
 
 func (c ownedClause) String() string {

@@ -3,14 +3,20 @@ package traffic
 import (
 	"fmt"
 	"io"
+	"net/netip"
 	"strings"
 	"testing"
 	"testing/iotest"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/text/encoding/unicode"
+	"google.golang.org/protobuf/encoding/protojson"
 
+	"github.com/weirnet/weir/api/hubble/observer"
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/pkg/flow"
+	"github.com/weirnet/weir/pkg/flow/wire"
+	"github.com/weirnet/weir/pkg/types"
 )
 
 // read describes the events, the warnings and the error of a text.
@@ -97,4 +103,29 @@ func TestAWrongRecordHasItsLineAndField(t *testing.T) {
 	}
 	_, err := ReadEvents("f", io.MultiReader(strings.NewReader(event+"\n{"), iotest.ErrReader(io.ErrUnexpectedEOF)), func(*gen.Event, int) {})
 	require.ErrorIs(t, err, io.ErrUnexpectedEOF, "an archive that was cut")
+}
+
+// Hubble's format has no field for a ClientHello, so its words in the summary are a part of what Weir exports.
+func TestAClientHelloSurvivesHubblesFormat(t *testing.T) {
+	all, err := wire.Select(&observerpb.GetFlowsRequest{})
+	require.NoError(t, err)
+
+	for _, hello := range []flow.TLS{{ServerName: "a.test"}, {ServerName: "a.test", ECH: true}, {}} {
+		for _, reason := range []string{"", "no rule: none at all"} {
+			response := all.Response(flow.Flow{
+				Origin:      &flow.Origin{},
+				Type:        flow.Request,
+				Protocol:    types.ProtoTCP,
+				Source:      flow.Peer{Addr: netip.MustParseAddr("192.0.2.1"), Port: 4000, End: &flow.End{}},
+				Destination: flow.Peer{Addr: netip.MustParseAddr("192.0.2.2"), Port: 443, End: &flow.End{}},
+				L7:          &flow.L7{TLS: &hello, Reason: reason},
+			})
+			line := protojson.MarshalOptions{}.Format(response)
+
+			var got []gen.FlowRequest
+			_, err := ReadEvents("f", strings.NewReader(line), func(e *gen.Event, _ int) { got = append(got, e.L7) })
+			require.NoError(t, err)
+			require.Equal(t, []gen.FlowRequest{{Protocol: "TLS", ServerName: hello.ServerName, Ech: hello.ECH}}, got, line)
+		}
+	}
 }

@@ -212,14 +212,34 @@ func (s Selector) Key() string { return s.key }
 
 // String prints the selector for people: "k8s:app=web, any:tier in (a,b), !any:x".
 func (s Selector) String() string {
+	return s.Text(func(r Requirement) string { return r.Source + ":" + r.Key })
+}
+
+// Text prints the selector with a name in place of the source and key of each requirement.
+func (s Selector) Text(name func(Requirement) string) string {
 	if s.IsEmpty() {
 		return "everything"
 	}
 	parts := make([]string, len(s.requirements))
 	for i, r := range s.requirements {
-		parts[i] = r.Text(r.Source + ":" + r.Key)
+		parts[i] = r.Text(name(r))
 	}
 	return strings.Join(parts, ", ")
+}
+
+// WrittenKey returns the key of a requirement without what the translation of a policy has added.
+func (r Requirement) WrittenKey() string {
+	key := r.Key
+	if label, ok := strings.CutPrefix(key, KeyNamespaceLabels+"."); ok {
+		key = "namespace label " + label
+	} else if key == KeyPodNamespace {
+		key = "namespace"
+	}
+
+	if r.Source == SourceK8s || r.Source == SourceAny {
+		return key
+	}
+	return r.Source + ":" + key
 }
 
 // Text prints the requirement with a name in place of its source and key.

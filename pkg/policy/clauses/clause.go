@@ -177,7 +177,7 @@ func Describe(s labels.Selector) string {
 		case isEquality(r):
 			parts = append(parts, r.Key+"="+r.Values[0])
 		default:
-			parts = append(parts, strings.Replace(labels.NewSelector(r).String(), r.Source+":", "", 1))
+			parts = append(parts, r.Text(r.Key))
 		}
 	}
 

@@ -21,14 +21,15 @@ type Region struct {
 }
 
 // String prints "10.0.0.0/8 except 10.1.0.0/16, 10.2.0.0/16".
-func (r Region) String() string { return r.Prefix.String() + r.exceptions() }
+func (r Region) String() string { return strings.TrimSpace(r.Prefix.String() + " " + r.Exceptions()) }
 
 // Holds reports whether an address is in Prefix and in no Except.
 func (r Region) Holds(a netip.Addr) bool {
 	return r.Prefix.Contains(a) && !slices.ContainsFunc(r.Except, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
-func (r Region) exceptions() string {
+// Exceptions returns "except A, B", or nothing if the region is a whole prefix.
+func (r Region) Exceptions() string {
 	if len(r.Except) == 0 {
 		return ""
 	}
@@ -36,7 +37,7 @@ func (r Region) exceptions() string {
 	for i, p := range r.Except {
 		texts[i] = p.String()
 	}
-	return " except " + strings.Join(texts, ", ")
+	return "except " + strings.Join(texts, ", ")
 }
 
 // Everywhere returns the prefixes of all addresses: 0.0.0.0/0 and ::/0.
