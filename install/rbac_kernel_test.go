@@ -53,7 +53,7 @@ func TestG20_TheTokenOfAnAgentChangesOnlyOwnKindsAndReadsNoSecret(t *testing.T) 
 	for _, request := range []string{"patch nodes", "patch nodes/status"} { // the operator removes the startup taints
 		assert.False(t, may(t, s, "weir", request), "the agent may %s", request)
 	}
-	assert.False(t, may(t, s, "weir-operator", "update mutatingwebhookconfigurations.admissionregistration.k8s.io weir"), "only chained enforcement needs it")
+	assert.False(t, may(t, s, "weir-operator", "update mutatingwebhookconfigurations.admissionregistration.k8s.io weir"), "only chained mode needs it")
 
 	// The list above cannot be complete, so all rights that the agent has beyond those of any account are checked too.
 	rights := func(account string) map[string]bool {

@@ -160,6 +160,18 @@ func TestAPolicyIsEnforcedOnlyOutsideAudit(t *testing.T) {
 		awaitMessages(c, "audit", "audit", "audit")
 		c.await(policies+"/p", `"reason":"Audit","status":"False"`)
 	})
+	c.step("a label counts like the setting, without a restart", func(c cluster) {
+		c.chainedOperator("")
+		c.restart(b, "--chained-mode=audit")
+		require.NoError(c, c.awaitReview("Warning: Weir only audits"))
+
+		c.must("PATCH", "/api/v1/namespaces/kube-system", "metadata: {labels: {weir.dev/enforce: 'true'}}")
+		awaitMessages(c, "audit", "1/1", "audit outside kube-system")
+		require.Error(c, c.awaitReview("denied the request"))
+
+		c.must("PATCH", "/api/v1/namespaces/kube-system", "metadata: {labels: {weir.dev/enforce: null}}")
+		awaitMessages(c, "audit", "audit", "audit")
+	})
 	c.step("the hook of an uninstall clears the condition, even if a node is not clean", func(c cluster) {
 		require.NoError(c, b.KillAgent())
 		out, err := box.CommandIn(c.Context(), c.netns, box.Binary(c, "weir-operator"), "uninstall", "--timeout=0",

@@ -12,7 +12,7 @@ import (
 	"github.com/weirnet/weir/api/flow/v1"
 )
 
-// openWorkloads answers with the cards that have a pod whose ingress no policy isolates, as namespace/name.
+// openWorkloads answers with the cards that have a pod which all other pods may call, as namespace/name.
 func (p *Page) openWorkloads(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
 	defer cancel()
@@ -38,7 +38,8 @@ func (p *Page) openCards(ctx context.Context, span string) ([]byte, error) {
 	return json.Marshal(map[string]any{"workloads": s.cardsOfPods(openPods(endpoints, policies))})
 }
 
-// openPods returns the pods whose ingress no policy isolates. It leaves out those whose node has not listed its policies.
+// openPods returns the pods that their agents call open. An agent of 0.7.0 does not say, so its pods are open if it
+// has listed its policies, and none isolates their ingress.
 func openPods(endpoints *flowv1.ListEndpointsResponse, policies *flowv1.ListPoliciesResponse) (pods []string) {
 	isolated := map[string]bool{}
 	for _, p := range policies.Policies {
@@ -51,7 +52,8 @@ func openPods(endpoints *flowv1.ListEndpointsResponse, policies *flowv1.ListPoli
 
 	for _, e := range endpoints.Endpoints {
 		isItsNode := func(node string) bool { return path.Base(node) == path.Base(e.Node) }
-		if !isolated[e.Name] && !slices.ContainsFunc(policies.UnavailableNodes, isItsNode) {
+		seemsOpen := e.Open == nil && !isolated[e.Name] && !slices.ContainsFunc(policies.UnavailableNodes, isItsNode)
+		if e.GetOpen() || seemsOpen {
 			pods = append(pods, e.Name)
 		}
 	}

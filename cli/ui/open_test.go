@@ -23,6 +23,15 @@ func TestAPodIsOpenIfNoPolicyIsolatesItsIngress(t *testing.T) {
 	assert.Equal(t, []string{"ops/sender-1", "ops/bare-1"}, openPods(endpoints, policies))
 }
 
+func TestTheAgentDecidesWhetherAPodIsOpen(t *testing.T) {
+	endpoints := &flowv1.ListEndpointsResponse{Endpoints: []*flowv1.Endpoint{
+		{Name: "cache/admits-all", Open: new(true)},
+		{Name: "shop/denies-by-default", Open: new(false)},
+	}}
+	policies := &flowv1.ListPoliciesResponse{Policies: []*flowv1.Policy{{Isolates: []string{"ingress"}, Pods: []string{"cache/admits-all"}}}}
+	assert.Equal(t, []string{"cache/admits-all"}, openPods(endpoints, policies))
+}
+
 func TestAPodBelongsToTheCardOfItsWorkload(t *testing.T) {
 	s := recordedAt(noon,
 		call("shop/api", "shop/api-worker", 80),

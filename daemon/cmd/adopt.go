@@ -9,9 +9,11 @@ import (
 	"github.com/weirnet/weir/pkg/chained/adopt"
 	"github.com/weirnet/weir/pkg/chained/connections"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
+	"github.com/weirnet/weir/pkg/datapath/upkeep"
 	"github.com/weirnet/weir/pkg/endpoint/creator"
 	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/health"
+	"github.com/weirnet/weir/pkg/history/opendenials"
 	"github.com/weirnet/weir/pkg/ipcache"
 	"github.com/weirnet/weir/pkg/util/startup"
 	"github.com/weirnet/weir/pkg/workload/tables"
@@ -33,6 +35,17 @@ type adoption struct {
 	Adopter      *adopt.Adopter
 	Modes        *adopt.Modes
 	Masquerading *connections.MasqueradeWatcher
+	Keeper       *upkeep.Keeper
+	Denials      *opendenials.Tracker
+}
+
+// prepareNode follows a change of the enforced namespaces.
+func (m adoption) prepareNode(ctx context.Context, isFirst bool) {
+	m.Keeper.Check(ctx) // the CNI configuration, and the marks of outside clients
+	if isFirst {
+		m.Masquerading.BeforeEnforce(ctx)
+	}
+	m.Denials.PoliciesChanged()
 }
 
 func (c *Config) adoptionModule() startup.Module {
@@ -60,6 +73,7 @@ func (c *Config) adoptionModule() startup.Module {
 		Provide: []any{c.newMasqueradeWatcher, newAdopter},
 		Invoke: []any{func(m adoption) {
 			m.Modes.BeforeEnforce = m.Adopter.Flows.BeforeEnforce
+			m.Modes.PrepareNode = m.prepareNode
 			m.Modes.BeforeStart = func(ctx context.Context) error {
 				err := m.Adopter.Start(ctx)
 				m.Masquerading.Start(ctx)
@@ -76,7 +90,7 @@ func (c *Config) adoptionModule() startup.Module {
 func (c *Config) newMasqueradeWatcher(n adoptionNeeds) *connections.MasqueradeWatcher {
 	w := &connections.MasqueradeWatcher{
 		Node:      c.NodeName,
-		Enforces:  c.chained.EnforcesAny(),
+		Enforces:  c.chained.EnforcesAny,
 		Maps:      n.Maps,
 		Addresses: n.Addresses,
 		Warnings:  n.Warnings,

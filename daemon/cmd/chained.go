@@ -18,13 +18,14 @@ import (
 
 func (c *Config) chainedFlags(fs *pflag.FlagSet) {
 	s := &c.chained
+	s.Labelled = &chained.Labelled{}
 	fs.BoolVar(&s.On, "chained", false,
 		"add policies and flows to pods that another CNI plugin connects; that plugin keeps addresses, links and routes")
 	fs.StringVar((*string)(&s.Mode), "chained-mode", string(chained.Audit),
 		"with --chained: audit (denied traffic is reported and passes) or enforce")
 	c.dropIn.flags(fs)
 	fs.StringSliceVar(&s.Namespaces, "chained-enforce-namespaces", nil,
-		"with --chained, namespaces that are enforced although chained-mode is audit")
+		"with --chained, namespaces that are enforced although chained-mode is audit, like those with the label weir.dev/enforce=true")
 	fs.BoolVar(&s.AuditProxy, "chained-audit-proxy", false,
 		"with --chained, use the proxy for the HTTP, TLS and DNS rules of audited pods too; it refuses malformed requests")
 	fs.StringSliceVar(&c.netnsDirs, "chained-netns-dirs", []string{"/var/run/netns"},

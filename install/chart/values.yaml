@@ -9,7 +9,7 @@ image:
 chained:
   enabled: false
   mode: ""              # audit or enforce; empty: audit
-  enforceNamespaces: [] # enforced although the mode is audit
+  enforceNamespaces: [] # enforced although the mode is audit, like those with the label weir.dev/enforce=true
   uninstallHook: auto   # or never; always: also in "helm template", where applying it uninstalls Weir
 
 # Encryption between nodes: wireguard, migrate or "off"; empty: off. It needs podCIDRs and implies vxlan; see docs/encryption.md.

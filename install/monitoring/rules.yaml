@@ -72,6 +72,19 @@ groups:
           summary: >-
             Network policy denies further calls from {{ or $labels.source_namespace "a node" }}. See the Events with the reason PolicyDenied.
             An administrator can run weir flows denied --live{{ with $labels.source_namespace }} -n {{ . }}{{ end }}.
+      # The alert stays in Weir's namespace, because the administrator keeps the suggested policies.
+      - alert: WeirPodsOpen
+        expr: sum by (namespace, pod_namespace, cause) (weir_open_pods) > 0
+        for: 15m
+        keep_firing_for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ if eq $labels.cause "no-policy" }}No policy isolates pods of {{ $labels.pod_namespace }}.
+            Run weir policy suggest --live --per-namespace --output-dir policies, review the files, and apply them.
+            {{- else }}A policy opens pods of {{ $labels.pod_namespace }} to everybody.
+            Narrow the policy that weir status --live names.{{ end }}
+            To accept it, run kubectl label namespace {{ $labels.pod_namespace }} weir.dev/open=true.
       - alert: WeirBuildsFail
         expr: rate(weir_endpoint_builds_total{outcome="fail"}[5m]) > 0
         for: 10m

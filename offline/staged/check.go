@@ -222,6 +222,7 @@ func (q Check) Run() (Result, error) {
 		q.leftovers(),
 		q.widenedPolicies(),
 		q.untightened(workloads),
+		q.exposed(workloads),
 		q.UnnamedAddresses(passing),
 		warnings.Of(warnings.UnseenLabels, unseenLabels...),
 		warnings.Of(warnings.Lifted, lifted...),

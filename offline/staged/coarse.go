@@ -5,6 +5,7 @@ import (
 
 	"github.com/weirnet/weir/offline/warnings"
 	"github.com/weirnet/weir/pkg/policy/pernamespace"
+	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/util/spell"
 )
 
@@ -63,8 +64,18 @@ func (q Check) widenedPolicies() (list warnings.List) {
 			continue
 		}
 		for _, own := range pernamespace.Namespaces(q.Staged.Namespaces).WidenedBy(p, q.Staged.Policies) {
-			list = append(list, warnings.Widening(p.Resource, own.Resource))
+			if !q.admitsEverybody(own) {
+				list = append(list, warnings.Widening(p.Resource, own.Resource))
+			}
 		}
 	}
 	return list
+}
+
+// admitsEverybody reports whether all ingress rules of a policy are for everybody, as those of many charts are.
+// Such a policy widens that of its namespace, and not the other way round, so exposed names it.
+func (q Check) admitsEverybody(p *types.Policy) bool {
+	outsider := pernamespace.OutsiderOf(q.Staged.Cluster)
+	isNarrower := func(r types.Rule) bool { return r.Direction == types.Ingress && !outsider.IsAdmittedBy(r) }
+	return slices.ContainsFunc(p.Rules, outsider.IsAdmittedBy) && !slices.ContainsFunc(p.Rules, isNarrower)
 }

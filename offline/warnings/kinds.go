@@ -41,6 +41,9 @@ const (
 
 	// The policies allow more than one would expect.
 
+	NotIsolated
+	LeftOpen
+	OpenToAll
 	Untightened
 	NoLabels
 	Inseparable
@@ -168,6 +171,18 @@ var headings = map[Kind]heading{
 		"these calls go to several ports that no container or Service is known to declare, so the whole ephemeral range is allowed",
 		"if a server has fixed ports, put those into the rules",
 	},
+	NotIsolated: {
+		"no policy isolates these, so all pods may call them",
+		"suggest again, or label their namespace weir.dev/open=true",
+	},
+	LeftOpen: {
+		"the suggested policy leaves these out, and no other policy isolates them",
+		"suggest again",
+	},
+	OpenToAll: {
+		"policies open these to all pods",
+		"narrow those rules, for a chart in its values, or label the namespace weir.dev/open=true",
+	},
 	Untightened: {
 		"tightened workloads are open, because allow rules add up",
 		"narrow these rules or turn their policies off, for a chart in its values; check that before you apply it, and suggest again",
@@ -274,6 +289,9 @@ var titles = map[Kind]string{
 	UnseenInit:         "init containers ran before the record",
 	PossibleCall:       "calls that may be needed would be denied",
 	NeedsLookup:        "toFQDNs needs a new lookup by",
+	NotIsolated:        "open, because no policy isolates them",
+	LeftOpen:           "open, because the suggestion left them out",
+	OpenToAll:          "open to all pods",
 	WidenedByNamespace: "your own policies are widened by",
 	UnseenStart:        "workloads started before the record",
 	UnseenCalls:        "workloads did not run or start within the record",

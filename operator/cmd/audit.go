@@ -3,6 +3,8 @@ package cmd
 import (
 	"context"
 	"fmt"
+	"net/http"
+	"sync"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -11,6 +13,7 @@ import (
 
 	"github.com/weirnet/weir/operator/crds"
 	"github.com/weirnet/weir/operator/status"
+	"github.com/weirnet/weir/operator/webhook"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
 	"github.com/weirnet/weir/pkg/util/wait"
 )
@@ -18,7 +21,16 @@ import (
 const ciliumGroup = "cilium.io"
 
 // enforcesNothing reports whether Weir is only on trial, and so must not disturb another product.
-func (o *operator) enforcesNothing() bool { return o.audit && len(o.enforceNamespaces) == 0 }
+func (o *operator) enforcesNothing() bool { return o.audit && len(o.enforced()) == 0 }
+
+// review only warns of an invalid policy while nothing is enforced.
+func (o *operator) review(w http.ResponseWriter, r *http.Request) {
+	handler := webhook.Validator
+	if o.enforcesNothing() {
+		handler = webhook.Adviser
+	}
+	handler(o.metrics.countReview)(w, r)
+}
 
 // hasForeignCRDs reports whether another product owns the group cilium.io. A managed Cilium may
 // have CiliumEndpoints and no policies.
@@ -47,9 +59,25 @@ func (o *operator) ensurePolicyCRDs(ctx context.Context, client dynamic.Interfac
 	return crds.Ensure(ctx, client, ciliumGroup)
 }
 
-// reportValidity keeps the condition Valid until ctx ends. Cilium has a condition of the same name.
+// reportValidity keeps the condition Valid until ctx ends. It begins anew when the first label comes or the last one goes.
 func (o *operator) reportValidity(ctx context.Context, client dynamic.Interface) {
-	if !o.enforcesNothing() {
+	for ctx.Err() == nil {
+		isTrial := o.enforcesNothing()
+		term, end := context.WithCancel(ctx)
+		var report sync.WaitGroup
+		report.Go(func() { o.reportValidityOf(term, client, isTrial) })
+
+		for o.enforcesNothing() == isTrial && ctx.Err() == nil {
+			wait.Sleep(ctx, glance)
+		}
+		end()
+		report.Wait()
+	}
+}
+
+// reportValidityOf spares the policies of other products during a trial. Cilium has a condition of the same name.
+func (o *operator) reportValidityOf(ctx context.Context, client dynamic.Interface, isTrial bool) {
+	if !isTrial {
 		status.Run(ctx, client, o.log, nil)
 		return
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/weirnet/weir/operator/crds"
 	"github.com/weirnet/weir/operator/status"
 	"github.com/weirnet/weir/operator/webhook"
+	"github.com/weirnet/weir/pkg/chained"
 	"github.com/weirnet/weir/pkg/history"
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
@@ -44,6 +45,7 @@ type operator struct {
 	egressGateway                       bool
 	speakerSecret                       string
 	enforceNamespaces                   []string
+	labelled                            chained.Labelled // only with audit
 	historyDays                         int
 	historyRole                         string
 	gcAfter                             time.Duration
@@ -69,7 +71,7 @@ func New() *cobra.Command {
 	f.BoolVar(&o.ownKinds, "own-kinds", false, "look after the kinds of weir.net; agents with identity-store=crd or ipam=cluster-pool need it")
 	f.BoolVar(&o.taints, "taints", false, "remove a Node's startup taint once its agent is ready; while chained agents enforce, also give that taint to new Nodes")
 	f.BoolVar(&o.enforce, "enforce", false, "the agents have chained-mode enforce")
-	f.BoolVar(&o.audit, "audit", false, "the agents have chained-mode audit; without --enforce-namespaces, the webhook only warns, and other products' CRDs and policies are left alone")
+	f.BoolVar(&o.audit, "audit", false, "the agents have chained-mode audit; while no namespace is enforced, the webhook only warns, and other products' CRDs and policies are left alone")
 	f.StringSliceVar(&o.enforceNamespaces, "enforce-namespaces", nil, "with --audit, the agents' chained-enforce-namespaces")
 	f.BoolVar(&o.elect, "leader-elect", true, "run the controllers of --own-kinds, --taints and --load-balancer in only one replica at a time")
 	f.StringVar(&o.ownerRole, "owner-role", "", "with --own-kinds or --taints, a ClusterRole whose deletion also deletes the Lease and all kinds of weir.net but WeirPool; empty: none")
@@ -127,6 +129,11 @@ func (o *operator) run(ctx context.Context) error {
 	}
 	o.log.Info("starting", "version", version.String())
 	g, ctx := errgroup.WithContext(ctx)
+	if o.audit {
+		if err := o.followLabels(ctx, g, config); err != nil {
+			return err
+		}
+	}
 	g.Go(func() error { o.reportValidity(ctx, client); return nil })
 	if o.egressGateway {
 		g.Go(func() error { status.RunEgressGateway(ctx, client, o.log); return nil })
@@ -162,11 +169,7 @@ func (o *operator) run(ctx context.Context) error {
 	if o.webhookAddr != "" {
 		o.certificates.Client = client
 		mux := http.NewServeMux()
-		handler := webhook.Validator
-		if o.enforcesNothing() {
-			handler = webhook.Adviser
-		}
-		mux.HandleFunc("POST /validate", handler(o.metrics.countReview))
+		mux.HandleFunc("POST /validate", o.review)
 		if err := o.taintNewNodes(mux, config); err != nil {
 			return err
 		}

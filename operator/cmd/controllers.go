@@ -67,7 +67,7 @@ func (o *operator) controllers(ctx context.Context, client *k8s.Client) {
 		run("owners", period, func(ctx context.Context) error { return o.setOwners(ctx, client) })
 	}
 	if o.taints {
-		run("taints", glance, taints.New(ctx, &group, client, o.taintConfig()).Sync)
+		run("taints", glance, o.knowingLabels(taints.New(ctx, &group, client, o.taintConfig()).Sync))
 	}
 	if o.loadBalancer {
 		run("load-balancer", glance, o.newPools(ctx, &group, client).Sync)
@@ -88,9 +88,9 @@ func (o *operator) controllers(ctx context.Context, client *k8s.Client) {
 	})
 	enforced := status.NewEnforced(ctx, &group, client, nodes)
 	if o.audit {
-		enforced.AuditExcept(o.enforceNamespaces)
+		enforced.AuditExcept(o.enforced)
 	}
-	run("enforced", glance, enforced.Sync)
+	run("enforced", glance, o.knowingLabels(enforced.Sync))
 	run("gc", o.gcAfter/5, (&gc.Collector{Client: client, After: o.gcAfter, Now: time.Now, Deleted: func(kind, name string) {
 		o.log.Info("deleted", "kind", kind, "name", name)
 		o.metrics.deleted.WithLabelValues(kind).Inc()

@@ -16,19 +16,28 @@ import (
 )
 
 func (o *operator) taintConfig() taints.Config {
-	config := taints.Config{Mode: taints.OwnNetwork, Namespace: o.certificates.Namespace, Configuration: o.certificates.Configuration}
-	switch {
-	case o.enforcesNothing():
-		config.Mode = taints.Audit
-	case o.audit || o.enforce:
-		config.Mode = taints.Enforce
+	config := taints.Config{Mode: o.taintMode, Namespace: o.certificates.Namespace, Configuration: o.certificates.Configuration}
+
+	// The age of the configuration tells which nodes are new. So the chart makes another one once its values enforce.
+	if o.audit && len(o.enforceNamespaces) == 0 {
+		config.Configuration += "-labelled"
 	}
 	return config
 }
 
-// taintNewNodes adds the webhook for Nodes, if they must wait for their agents.
+func (o *operator) taintMode() taints.Mode {
+	switch {
+	case o.enforcesNothing():
+		return taints.Audit
+	case o.audit || o.enforce:
+		return taints.Enforce
+	}
+	return taints.OwnNetwork
+}
+
+// taintNewNodes adds the webhook for Nodes in chained mode. It makes them wait for their agents while anything is enforced.
 func (o *operator) taintNewNodes(mux *http.ServeMux, config *rest.Config) error {
-	if !o.taints || o.taintConfig().Mode != taints.Enforce {
+	if !o.taints || o.taintMode() == taints.OwnNetwork {
 		return nil
 	}
 	client, err := k8s.ClientFor(config)
@@ -36,8 +45,11 @@ func (o *operator) taintNewNodes(mux *http.ServeMux, config *rest.Config) error 
 		return err
 	}
 
-	o.certificates.Mutates = true
+	o.certificates.Mutating = o.taintConfig().Configuration
 	mux.HandleFunc("POST /taint", webhook.Tainter(func(ctx context.Context, node []byte) ([]corev1.Taint, error) {
+		if o.enforcesNothing() {
+			return nil, nil
+		}
 		return taints.Admit(ctx, client, o.certificates.Namespace, node)
 	}))
 	return nil

@@ -66,8 +66,8 @@ type Enforced struct {
 	kinds    []followed
 	rollouts map[string]*rollout // by UID and generation
 
-	audit      bool
-	namespaces []string // enforced in spite of audit
+	except     func() []string // see AuditExcept; nil: all is enforced
+	namespaces []string        // its answer for the present Sync
 }
 
 // NewEnforced starts the caches in the group.
@@ -92,8 +92,8 @@ func withEnforced(c *k8s.Client) (all []k8s.Resource[policy]) {
 	return all
 }
 
-// AuditExcept says that the agents are set to enforce only these namespaces. Call it before Sync.
-func (e *Enforced) AuditExcept(namespaces []string) { e.audit, e.namespaces = true, namespaces }
+// AuditExcept says that the agents are set to enforce only some namespaces. Call it before Sync.
+func (e *Enforced) AuditExcept(namespaces func() []string) { e.except = namespaces }
 
 // Sync writes the conditions that have changed. Without any WeirNode it removes them.
 func (e *Enforced) Sync(ctx context.Context) error {
@@ -103,6 +103,9 @@ func (e *Enforced) Sync(ctx context.Context) error {
 	nodes, err := e.presentNodes()
 	if err != nil {
 		return err
+	}
+	if e.except != nil {
+		e.namespaces = e.except()
 	}
 	before, errs := e.rollouts, []error{}
 	e.rollouts = map[string]*rollout{}
@@ -171,7 +174,7 @@ func closedBy(nodes []v1alpha1.WeirNode) func(*policy) []string {
 
 // audits reports whether the settings leave some pods in the policy's reach in audit.
 func (e *Enforced) audits(p *policy) bool {
-	return e.audit && (p.Namespace == "" || !slices.Contains(e.namespaces, p.Namespace))
+	return e.except != nil && (p.Namespace == "" || !slices.Contains(e.namespaces, p.Namespace))
 }
 
 func (e *Enforced) judge(p *policy, r *rollout, nodes []v1alpha1.WeirNode, closedOn []string) metav1.Condition {

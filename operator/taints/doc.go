@@ -13,8 +13,8 @@
 // # Rules
 //
 // A Node must be able to join without the operator, so the API server ignores a failure of the webhook. The Controller
-// then adds the taint, but only to a Node that is not older than the webhook's configuration, and only once. So an agent that
-// fails later closes no node, and an administrator can remove the taint. A write fails if the Node has changed.
+// then adds the taint, but only to a Node that is not older than the webhook's configuration and the first label, and only
+// once. So an agent that fails later closes no node, and an administrator can remove the taint. A write fails if the Node has changed.
 //
 // # Try it
 //

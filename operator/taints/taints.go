@@ -37,9 +37,9 @@ const (
 
 // Config of a Controller.
 type Config struct {
-	Mode          Mode
-	Namespace     string // of the agents
-	Configuration string // with Enforce, the MutatingWebhookConfiguration that leads to Admit
+	Mode          func() Mode // a label can change it
+	Namespace     string      // of the agents
+	Configuration string      // with Enforce, the MutatingWebhookConfiguration that leads to Admit
 }
 
 type agentPod struct {
@@ -66,7 +66,9 @@ type Controller struct {
 	pods   *k8s.Cache[agentPod]
 
 	noticed  map[types.UID]time.Time // when Sync first saw each Node
+	audited  map[types.UID]bool      // the Nodes of the last Sync in Audit
 	revision uint64                  // of the caches, at the last Sync without an error
+	mode     Mode                    // likewise
 	synced   time.Time
 }
 
@@ -83,7 +85,8 @@ func New(ctx context.Context, group *sync.WaitGroup, c *k8s.Client, config Confi
 // Sync opens the nodes that need not wait, and closes the new ones that the webhook has missed.
 func (c *Controller) Sync(ctx context.Context) error {
 	revision := c.nodes.Revision() + c.pods.Revision()
-	isCurrent := revision == c.revision && time.Since(c.synced) < rereadAfter
+	mode := c.Mode()
+	isCurrent := revision == c.revision && mode == c.mode && time.Since(c.synced) < rereadAfter
 	if isCurrent || !c.pods.Listed() {
 		return nil
 	}
@@ -93,17 +96,25 @@ func (c *Controller) Sync(ctx context.Context) error {
 	if err := errors.Join(errNodes, errPods); err != nil {
 		return err
 	}
-	rule, err := c.readRule(ctx)
+	rule, err := c.readRule(ctx, mode)
 	if err != nil {
 		return err
 	}
+
+	if mode == Audit {
+		c.audited = map[types.UID]bool{}
+		for _, n := range nodes {
+			c.audited[n.UID] = true
+		}
+	}
+	rule.audited = c.audited
 
 	var errs []error
 	ready := c.readyNodes(nodes, pods, time.Now())
 	for _, n := range nodes {
 		taints, seen := rule.decide(n, ready[n.Name])
 		stored, err := write(ctx, nodesOf(c.client), n, taints, seen)
-		if err == nil && ready[n.Name] && c.Mode == OwnNetwork { // otherwise the condition belongs to the other plugin
+		if err == nil && ready[n.Name] && mode == OwnNetwork { // otherwise the condition belongs to the other plugin
 			err = c.reportNetwork(ctx, stored)
 		}
 		errs = append(errs, k8s.IgnoreRace(err))
@@ -112,7 +123,7 @@ func (c *Controller) Sync(ctx context.Context) error {
 		return err
 	}
 
-	c.revision, c.synced = revision, time.Now()
+	c.revision, c.mode, c.synced = revision, mode, time.Now()
 	return nil
 }
 
@@ -152,10 +163,11 @@ type rule struct {
 	mode    Mode
 	agent   *corev1.PodSpec    // with Enforce; nil: no node gets one
 	webhook *metav1.ObjectMeta // with Enforce, of the webhook's configuration; nil: there is none
+	audited map[types.UID]bool // the nodes that were there before the first label
 }
 
-func (c *Controller) readRule(ctx context.Context) (r rule, err error) {
-	r.mode = c.Mode
+func (c *Controller) readRule(ctx context.Context, mode Mode) (r rule, err error) {
+	r.mode = mode
 	if r.mode != Enforce {
 		return r, nil
 	}
@@ -183,7 +195,7 @@ func (r rule) decide(n node, isReady bool) (taints []corev1.Taint, seen bool) {
 	switch {
 	case isReady:
 		n = n.freed()
-	case isNew:
+	case isNew && !r.audited[n.UID]:
 		n = n.held()
 	}
 	return n.Spec.Taints, isNew || (isGuarded && n.isSeen())

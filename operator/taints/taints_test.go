@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/yaml"
 
 	"github.com/weirnet/weir/pkg/source/objects"
@@ -53,12 +54,13 @@ func TestWhichNodesWait(t *testing.T) {
 	const (
 		older      = "metadata: {creationTimestamp: '2020-01-01T00:00:00Z'}\n"
 		newer      = "metadata: {creationTimestamp: '2022-01-01T00:00:00Z'}\n"
+		audited    = "metadata: {creationTimestamp: '2022-01-01T00:00:00Z', uid: audited}\n"
 		seen       = "metadata: {creationTimestamp: '2022-01-01T00:00:00Z', annotations: {" + seenAnnotation + ": 'true'}}\n"
 		karpenters = "metadata: {creationTimestamp: '2022-01-01T00:00:00Z', labels: {karpenter.sh/nodepool: default}}\n"
 		registered = "spec: {taints: [{key: " + objects.KubeletTaint + "}]}"
 	)
 	webhook := parse[metav1.ObjectMeta](t, "creationTimestamp: '2021-01-01T00:00:00Z'")
-	enforce := rule{Enforce, &corev1.PodSpec{}, &webhook}
+	enforce := rule{Enforce, &corev1.PodSpec{}, &webhook, map[types.UID]bool{"audited": true}}
 
 	for name, c := range map[string]struct {
 		rule     rule
@@ -70,6 +72,7 @@ func TestWhichNodesWait(t *testing.T) {
 		"a new node is held":                        {rule: enforce, node: newer, want: objects.AutoscalerTaint, wantSeen: true},
 		"Karpenter's gets the key that it knows":    {rule: enforce, node: karpenters, want: objects.KarpenterTaint, wantSeen: true},
 		"a missed node with a ready agent is not":   {rule: enforce, node: newer, isReady: true, wantSeen: true},
+		"nor is one from before the first label":    {rule: enforce, node: audited, wantSeen: true},
 		"no node is held twice":                     {rule: enforce, node: seen, wantSeen: true},
 		"an older node is not held":                 {rule: enforce, node: older},
 		"but it keeps its kubelet's taint":          {rule: enforce, node: older + registered, want: objects.KubeletTaint},

@@ -33,7 +33,7 @@ type Certificates struct {
 	Client            dynamic.Interface
 	Namespace, Secret string // the Secret must exist, and may be empty
 	Configuration     string // a ValidatingWebhookConfiguration with one webhook
-	Mutates           bool   // there is a MutatingWebhookConfiguration of that name too
+	Mutating          string // a MutatingWebhookConfiguration with one webhook; empty: none
 
 	current atomic.Pointer[tls.Certificate]
 }
@@ -50,14 +50,14 @@ func (c *Certificates) Get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 // and puts it into the caBundle. It fails with a conflict if another replica writes first.
 func (c *Certificates) Sync(ctx context.Context) error {
 	// The configuration is read before the Secret, so a stale bundle cannot replace a newer one.
-	validating, err := c.read(ctx, configurations)
+	validating, err := c.read(ctx, configurations, c.Configuration)
 	if err != nil {
 		return err
 	}
 	var mutating *configuration
 	var errMutating error // it must not keep the policies from being checked
-	if c.Mutates {
-		mutating, errMutating = c.read(ctx, mutations)
+	if c.Mutating != "" {
+		mutating, errMutating = c.read(ctx, mutations, c.Mutating)
 	}
 
 	pair, bundle, err := c.syncSecret(ctx, hostOf(validating.hook))
@@ -81,15 +81,15 @@ type configuration struct {
 	hook   map[string]any // a part of object
 }
 
-func (c *Certificates) read(ctx context.Context, resource schema.GroupVersionResource) (*configuration, error) {
+func (c *Certificates) read(ctx context.Context, resource schema.GroupVersionResource, name string) (*configuration, error) {
 	client := c.Client.Resource(resource)
-	object, err := client.Get(ctx, c.Configuration, metav1.GetOptions{})
+	object, err := client.Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
 		return nil, fmt.Errorf("read the webhook's configuration: %w", err)
 	}
 	hooks, _ := object.Object["webhooks"].([]any)
 	if len(hooks) != 1 {
-		return nil, fmt.Errorf("the %s %s has %d webhooks instead of one; check --webhook-configuration", object.GetKind(), c.Configuration, len(hooks))
+		return nil, fmt.Errorf("the %s %s has %d webhooks instead of one; check --webhook-configuration", object.GetKind(), name, len(hooks))
 	}
 	hook, _ := hooks[0].(map[string]any)
 	return &configuration{client, object, hook}, nil

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/pkg/chained"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/endpoint"
 	"github.com/weirnet/weir/pkg/endpoint/regeneration"
@@ -41,7 +42,7 @@ type Settings struct {
 	NodeName, ClusterName             string
 	IngressPods                       string
 	Routing                           string // native or vxlan; empty: Weir connects no nodes
-	OutsideClientsAreWorld            bool
+	Chained                           chained.Settings
 	Socket, ConfigFile                string // paths, like those in the next line
 	RunDir, StateDir, CNIConfDir, BPF string
 	SourceDir                         string
@@ -113,7 +114,7 @@ func (a Agent) Config(context.Context) gen.Config {
 		BpffsRoot: s.BPF, ClusterName: s.ClusterName, IngressPods: s.IngressPods, CniConfDir: s.CNIConfDir, ConfigFile: s.ConfigFile,
 		DefaultPool: s.Pool, Gateway: gen.Addressing{Ipv4: addrText(s.Gateway4), Ipv6: addrText(s.Gateway6)}, Ipv4: s.IPv4, Ipv6: s.IPv6,
 		Mtu: a.MTU(), RouteMtu: a.RouteMTU(), NodeName: s.NodeName, PolicyDir: s.SourceDir, PolicyMode: gen.ConfigPolicyMode(s.Mode.String()), Pools: poolModels(a.Pools()),
-		RunDir: s.RunDir, Socket: s.Socket, StateDir: s.StateDir, EndsLearning: true, OutsideClientsAreWorld: s.OutsideClientsAreWorld,
+		RunDir: s.RunDir, Socket: s.Socket, StateDir: s.StateDir, EndsLearning: true, OutsideClientsAreWorld: !s.Chained.On || s.Chained.EnforcesAny(),
 	}
 }
 

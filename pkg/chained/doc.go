@@ -8,9 +8,11 @@
 //
 // # Rules
 //
-// Only settings of the agent choose the mode of a pod, so no tenant can change it.
+// Only the agent's settings and a label of the Namespace choose the mode of a pod. The roles admin and edit cannot
+// change that label, and it never returns a namespace to audit that the settings enforce.
 //
 // # After a restart
 //
-// The settings are read again, and all endpoints follow them.
+// The settings and the labels are read again, and all endpoints follow them. Without the API server, the labels come from
+// the objects that the last agent saved. If there are none, the node stays as it is.
 package chained

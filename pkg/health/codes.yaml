@@ -289,8 +289,8 @@
       cause: A pod could not be brought to the mode of its namespace.
       next: Remove the cause that the warning names, or recreate the pod.
     - code: chained-namespace
-      cause: A namespace in `chained-enforce-namespaces` does not exist.
-      next: Correct the name, or create the namespace.
+      cause: A namespace in `chained-enforce-namespaces` does not exist, or the label `weir.dev/enforce` is neither `true` nor `false`.
+      next: Correct the name or the label, or create the namespace.
     - code: pod-cidrs
       cause: Pods have addresses outside the known [pod CIDRs](chained-reference.md#pod-cidrs), or the setting `pod-cidrs` is ignored.
       next: Give `pod-cidrs` only CIDRs that nothing but pods can use.

@@ -52,6 +52,9 @@ var (
 		`batch\.kubernetes\.io/job-completion-index`,
 		`batch\.kubernetes\.io/controller-uid`,
 		`topology\.kubernetes\.io`,
+		// These tell Weir how to treat a namespace, and must not give its pods new identities at that moment.
+		`io\.cilium\.k8s\.namespace\.labels\.weir\.dev/enforce`,
+		`io\.cilium\.k8s\.namespace\.labels\.weir\.dev/open`,
 	}
 )
 

@@ -12,6 +12,7 @@ import (
 	"github.com/weirnet/weir/pkg/maps/backupmap"
 	"github.com/weirnet/weir/pkg/maps/metricsmap"
 	"github.com/weirnet/weir/pkg/node/cluster"
+	"github.com/weirnet/weir/pkg/policy/pernamespace"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/sharing"
 	"github.com/weirnet/weir/pkg/version"
@@ -49,7 +50,7 @@ type prefixes interface {
 	Placed() int
 }
 
-// Sources are what the metrics are read from. All but Store, Backups, Encryption and OpenDenials are required.
+// Sources are what the metrics are read from. All but Store, Backups, Encryption, OpenDenials and OpenPods are required.
 type Sources struct {
 	Packets        packets
 	Connections    connections
@@ -67,7 +68,8 @@ type Sources struct {
 	Probes         func() []cluster.Probe
 	Backups        func() backupmap.Usage
 	Encryption     func() *encryption.Status
-	OpenDenials    func() map[string]int // by the namespace of the client
+	OpenDenials    func() map[string]int          // by the namespace of the client
+	OpenPods       func() []pernamespace.Exposure // one for each pod
 	// ConntrackSize and IPCacheSize are the entries for which the maps have room.
 	ConntrackSize, IPCacheSize uint32
 }
@@ -125,7 +127,7 @@ func (c collector) Describe(to chan<- *prometheus.Desc) {
 		policyCount, policyRevision, identityCount, prefixCount, warningCount, buildInfo,
 		enforcement, mapFill, poolSize, poolUsed, exported, endsUnknown, endsUnwatched, unprotected, lostOpen, nodeProbes,
 		storeConnected, storeEndpoints, storeIdentities, storeLosses, storeMended, storeShared, storeBehind,
-		encryptionPaths, encryptionGeneration, encryptionRotating, openDenials,
+		encryptionPaths, encryptionGeneration, encryptionRotating, openDenials, openPods,
 	} {
 		to <- d
 	}
@@ -149,6 +151,7 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	}
 	c.pools(to)
 	c.denials(to)
+	c.open(to)
 	c.store(to)
 	c.probes(to)
 	c.encryption(to)

@@ -30,6 +30,7 @@ import (
 	"github.com/weirnet/weir/pkg/maps/backupmap"
 	"github.com/weirnet/weir/pkg/maps/metricsmap"
 	"github.com/weirnet/weir/pkg/node/cluster"
+	"github.com/weirnet/weir/pkg/policy/pernamespace"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/sharing"
 	"github.com/weirnet/weir/pkg/types"
@@ -75,7 +76,10 @@ func (f fake) sources() Sources {
 		Encryption: func() *encryption.Status {
 			return &encryption.Status{Generation: 5, Rotating: true, Peers: []encryption.Peer{{State: types.PathEncrypted}, {State: types.PathEncrypted}, {State: types.PathClosed}}}
 		},
-		OpenDenials:    func() map[string]int { return map[string]int{"shop": 4} },
+		OpenDenials: func() map[string]int { return map[string]int{"shop": 4} },
+		OpenPods: func() []pernamespace.Exposure {
+			return []pernamespace.Exposure{{Namespace: "reports"}, {Namespace: "reports"}, {Namespace: "cache", Rule: &policytypes.Rule{}}, {Namespace: "edge", OnPurpose: true}}
+		},
 		MissedServices: func() uint64 { return 2 },
 		Repairs:        func() map[string]uint64 { return map[string]uint64{"route": 3} },
 		Pools:          func() []ipam.PoolStatus { return []ipam.PoolStatus{{Size4: 250, Used4: 3}} }}

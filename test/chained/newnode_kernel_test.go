@@ -51,6 +51,7 @@ func TestPodsWaitForTheAgentOfANewNode(t *testing.T) {
 	j.step("a pod is denied from its start", j.firstPod)
 	j.step("a node joins without an operator, and is held later", func() { j.missedNode(t) })
 	j.step("audit holds nothing back", func() { j.audit(t) })
+	j.step("a label holds the nodes that join after it", j.labelled)
 	j.step("an uninstall frees every node", j.uninstall)
 }
 
@@ -203,6 +204,22 @@ func (j *joining) audit(whole *testing.T) {
 	require.Empty(j.t, j.register("audited", linuxLabel, ""))
 	j.register("audited-and-registered", linuxLabel, objects.KubeletTaint)
 	j.awaitTaints("audited-and-registered")
+}
+
+func (j *joining) labelled() {
+	j.must(http.MethodDelete, "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations/weir", "") // as Helm would have
+	j.must(http.MethodPatch, "/api/v1/namespaces/default", "metadata: {labels: {weir.dev/enforce: 'true'}}")
+	j.operator.Await(j.t, func() error {
+		if !strings.Contains(j.must(http.MethodGet, nodesPath+"/audited", ""), "startup-seen") {
+			return errors.New("the operator has not followed the label")
+		}
+		return nil
+	})
+	require.Empty(j.t, j.taintsOf("audited"), "its agent is not ready, but it was there before")
+	require.Equal(j.t, []string{objects.AutoscalerTaint}, j.register("labelled", linuxLabel, ""))
+
+	j.must(http.MethodPatch, "/api/v1/namespaces/default", "metadata: {labels: {weir.dev/enforce: null}}")
+	j.awaitTaints("labelled")
 }
 
 func (j *joining) uninstall() {

@@ -1613,6 +1613,7 @@ type Endpoint struct {
 	Addresses     []string               `protobuf:"bytes,6,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	Labels        []string               `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty"`
 	Stations      []*Station             `protobuf:"bytes,8,rep,name=stations,proto3" json:"stations,omitempty"`
+	Open          *bool                  `protobuf:"varint,9,opt,name=open,proto3,oneof" json:"open,omitempty"` // no policy isolates its ingress, or one admits all pods; agents up to 0.7.0 do not say
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1701,6 +1702,13 @@ func (x *Endpoint) GetStations() []*Station {
 		return x.Stations
 	}
 	return nil
+}
+
+func (x *Endpoint) GetOpen() bool {
+	if x != nil && x.Open != nil {
+		return *x.Open
+	}
+	return false
 }
 
 // Station is a step on the way from CNI ADD to the first packet.
@@ -1903,7 +1911,7 @@ const file_flow_v1_flows_proto_rawDesc = "" +
 	"\x06detail\x18\x01 \x01(\tR\x06detail\"z\n" +
 	"\x15ListEndpointsResponse\x124\n" +
 	"\tendpoints\x18\x01 \x03(\v2\x16.weir.flow.v1.EndpointR\tendpoints\x12+\n" +
-	"\x11unavailable_nodes\x18\x02 \x03(\tR\x10unavailableNodes\"\xd9\x01\n" +
+	"\x11unavailable_nodes\x18\x02 \x03(\tR\x10unavailableNodes\"\xfb\x01\n" +
 	"\bEndpoint\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x0e\n" +
@@ -1912,7 +1920,9 @@ const file_flow_v1_flows_proto_rawDesc = "" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x1c\n" +
 	"\taddresses\x18\x06 \x03(\tR\taddresses\x12\x16\n" +
 	"\x06labels\x18\a \x03(\tR\x06labels\x121\n" +
-	"\bstations\x18\b \x03(\v2\x15.weir.flow.v1.StationR\bstations\"\x95\x01\n" +
+	"\bstations\x18\b \x03(\v2\x15.weir.flow.v1.StationR\bstations\x12\x17\n" +
+	"\x04open\x18\t \x01(\bH\x00R\x04open\x88\x01\x01B\a\n" +
+	"\x05_open\"\x95\x01\n" +
 	"\aStation\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x124\n" +
 	"\astarted\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\astarted\x12\x16\n" +
@@ -2023,6 +2033,7 @@ func file_flow_v1_flows_proto_init() {
 	if File_flow_v1_flows_proto != nil {
 		return
 	}
+	file_flow_v1_flows_proto_msgTypes[25].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -11,11 +11,11 @@ import { SettledTag } from "./settled.js";
  * @typedef {object} Facts what the server knows beside the connections; workloads are named namespace/name
  * @property {Record<string, string>} [modes] by namespace
  * @property {import("./settled.js").Results} [settled]
- * @property {string[] | null} [open] the workloads whose ingress no policy isolates
+ * @property {string[] | null} [open] the workloads that all pods may call
  * @property {string[] | null} [hostNetwork] the workloads that a call from a node may stand for
  */
 
-export const openMeaning = "no policy isolates its ingress";
+export const openMeaning = "all pods may call it";
 
 const longTitle = 14; // letters
 const keptEnd = 5; // letters of a long title, which often tell it from its neighbours

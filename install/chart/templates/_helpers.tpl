@@ -158,6 +158,11 @@ policy.networking.k8s.io: [clusternetworkpolicies, adminnetworkpolicies, baselin
 {{- if and (include "weir.chained" .) $enforces }}true{{ end }}
 {{- end }}
 
+{{/* The name of the webhook for Nodes. It changes once the values enforce, because the operator holds only nodes that are newer than it. */}}
+{{- define "weir.nodeWebhook" -}}
+weir{{ if not (include "weir.chainedEnforcement" .) }}-labelled{{ end }}
+{{- end }}
+
 {{/*
 "auto" or "always" if the hook of an uninstall is rendered. Outside Helm it would do harm: kubectl starts it at once,
 and Argo CD also runs it when an Application is deleted without its resources.

@@ -135,12 +135,12 @@ webhooks:
   {{- if include "weir.egressGateway" . }}
   - {operations: [CREATE, UPDATE], scope: "*", apiVersions: ["*"], apiGroups: [cilium.io], resources: [ciliumegressgatewaypolicies]}
   {{- end }}
-{{- if include "weir.chainedEnforcement" . }}
+{{- if include "weir.chained" . }}
 ---
-# A new Node gets a taint, which keeps pods off it until its agent is ready.
+# While any namespace is enforced, a new Node gets a taint, which keeps pods off it until its agent is ready.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
-metadata: {name: weir}
+metadata: {name: {{ include "weir.nodeWebhook" . }}}
 webhooks:
 - name: nodes.weir.dev
   clientConfig: {service: {name: weir-operator, namespace: {{ .Release.Namespace }}, path: /taint}}

@@ -69,9 +69,10 @@ rules:
 {{- end }}
 - {verbs: [get], apiGroups: [rbac.authorization.k8s.io], resources: [clusterroles], resourceNames: [weir-operator]}
 - {verbs: [list, watch, patch], apiGroups: [""], resources: [nodes]}
-{{- if include "weir.chainedEnforcement" . }}
-- {verbs: [get, update], apiGroups: [admissionregistration.k8s.io], resources: [mutatingwebhookconfigurations], resourceNames: [weir]}
-{{- else if not (include "weir.chained" .) }}
+{{- if include "weir.chained" . }}
+- {verbs: [list, watch], apiGroups: [""], resources: [namespaces]}
+- {verbs: [get, update], apiGroups: [admissionregistration.k8s.io], resources: [mutatingwebhookconfigurations], resourceNames: [{{ include "weir.nodeWebhook" . }}]}
+{{- else }}
 - {verbs: [patch], apiGroups: [""], resources: [nodes/status]}
 {{- end }}
 ---
@@ -86,7 +87,7 @@ rules:
 - {verbs: [create], apiGroups: [coordination.k8s.io], resources: [leases]}
 - {verbs: [get, update, patch, delete], apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [weir-operator]}
 - {verbs: [list, watch], apiGroups: [""], resources: [pods]}
-{{- if include "weir.chainedEnforcement" . }}
+{{- if include "weir.chained" . }}
 - {verbs: [get], apiGroups: [apps], resources: [daemonsets], resourceNames: [weir]}
 {{- end }}
 {{- if and (include "weir.relay" .) (not .Values.relay.agentSecret) }}

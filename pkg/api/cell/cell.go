@@ -32,7 +32,6 @@ type Config struct {
 	Kubernetes  bool         // a kubelet starts the pods
 
 	NodePorts bool // Weir serves them
-	Chained   bool // another plugin connects the pods, so Weir has no network of its own
 
 	Log *logging.Log
 }
@@ -41,7 +40,7 @@ type Config struct {
 func (c Config) Module() startup.Module {
 	return startup.Module{
 		ID: "api", Does: "REST API and CNI configuration",
-		Provide: []any{c.newConditions, c.newExplainer, c.newHandlers, c.newServer},
+		Provide: []any{c.newConditions, c.newExplainer, c.newOpenPods, c.newHandlers, c.newServer},
 		Steps: []startup.Step{
 			startup.Do(startup.API, serve),
 			startup.Do(startup.Requests, c.replay, startup.CaughtUp),
@@ -109,7 +108,7 @@ type kept struct {
 // letIn writes the CNI configuration and keeps it in place. The container runtime starts
 // pods once it finds this file.
 func (c Config) letIn(ctx context.Context, m kept) error {
-	if c.Conflist.Dir == "" || c.Chained {
+	if c.Conflist.Dir == "" || c.Chained.On {
 		return nil
 	}
 	if c.Kubernetes {

@@ -39,6 +39,7 @@ import (
 	"github.com/weirnet/weir/pkg/node"
 	"github.com/weirnet/weir/pkg/node/cluster"
 	"github.com/weirnet/weir/pkg/policy"
+	"github.com/weirnet/weir/pkg/policy/pernamespace"
 	"github.com/weirnet/weir/pkg/policy/repository"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/proxy"
@@ -109,6 +110,10 @@ func (c Config) newExplainer(m asked) why.Explainer {
 	return x
 }
 
+func (c Config) newOpenPods(endpoints *endpointmanager.Manager, policies *repository.Repository, rows *tables.Tables) why.OpenPods {
+	return why.OpenPods{Rows: endpoints.Rows, Policies: policies.Policies, Tables: rows, Mode: c.Mode, Chained: c.Chained}
+}
+
 func (m asked) namesFull() bool {
 	return slices.ContainsFunc(m.Warnings.List(), func(w health.Warning) bool { return w.Code == proxy.CodeProblem && w.Subject == string(wire.NamesFull) })
 }
@@ -131,22 +136,22 @@ func (m asked) peerPodAt(addr netip.Addr) string {
 	return ""
 }
 
-func (c Config) newHandlers(m asked, explainer why.Explainer, denials *opendenials.Tracker) handlers {
+func (c Config) newHandlers(m asked, explainer why.Explainer, denials *opendenials.Tracker, open why.OpenPods) handlers {
 	pods, predicting := explainer.Pods, explainer
 	predicting.SourceStates = m.Source.Sources
-	predicting.Frontends = &why.Frontends{Full: c.NodePorts, KubeProxy: c.besideKubeProxy(), Chained: c.Chained, HandsOver: m.handsOver, KnowsClients: m.Clients.Known,
+	predicting.Frontends = &why.Frontends{Full: c.NodePorts, KubeProxy: c.besideKubeProxy(), Chained: c.Chained.On, HandsOver: m.handsOver, KnowsClients: m.Clients.Known,
 		Balances: func(f workload.Frontend) bool { _, ok := m.Balancer.BackendsOf(f); return ok }}
 	shown := &endpointapi.Endpoints{Manager: m.Endpoints, Attachments: m.Attachments, Words: m.Maps.Config, Counted: m.Counters, Rule: m.Policies.Rule}
 	leases := api.Leases{PodLeases: m.Leases, AwaitPod: c.podWaiter(m)}
 	var disruptions func(context.Context) ([]gen.Disruption, error)
-	if c.Chained { // an ADD takes no lease
+	if c.Chained.On { // an ADD takes no lease
 		shown.AwaitPod, shown.FixedAudit = leases.AwaitPod, true
 		leases.AwaitPod = func(context.Context, gen.PodRef) error { return adopt.NotChained() }
 		disruptions = impact.Reporter{Maps: m.Maps, Explainer: explainer, Masquerading: m.Masquerading, Frontends: m.Balancer, OwnDrops: m.OwnDrops}.Disruptions
 	}
 	state := func() api.State {
 		s := m.state()
-		s.Notes = c.notes(s.Endpoints, m.Cluster.BypassObstacle())
+		s.Notes = c.notes(s.Endpoints, open.List(), m.Cluster.BypassObstacle())
 		s.OpenDenials = denials.Count()
 		return s
 	}
@@ -191,10 +196,11 @@ func (m asked) state() api.State {
 }
 
 // notes say how the node enforces. That is the administrator's choice, so they are no warnings.
-func (c Config) notes(rows []*endpoint.Row, bypassObstacle string) (notes []gen.Component) {
-	if c.Chained {
-		notes = append(notes, impact.Note(rows, c.Mode))
+func (c Config) notes(rows []*endpoint.Row, open []pernamespace.Exposure, bypassObstacle string) (notes []gen.Component) {
+	if c.Chained.On {
+		notes = append(notes, impact.Note(rows, c.Mode, open))
 	}
+	notes = append(notes, why.OpenNotes(open)...)
 	if c.Mode == policytypes.ModeNever {
 		notes = append(notes, gen.Component{
 			Name:    "policy-enforcement",
@@ -249,7 +255,7 @@ func (m looked) hostPolicy() *policy.SelectorPolicy {
 
 func (c Config) newConditions(m looked) *conditions.Conditions {
 	var pods iter.Seq[*workload.Pod]
-	if c.Kubernetes && !c.Chained { // adoption has its own warning
+	if c.Kubernetes && !c.Chained.On { // adoption has its own warning
 		pods = podsOn(m.Tables, c.NodeName)
 	}
 	dirs := []string{c.RunDir + "/", c.DataDir} // the slash follows a symbolic link
@@ -262,7 +268,7 @@ func (c Config) newConditions(m looked) *conditions.Conditions {
 	}
 	return &conditions.Conditions{
 		Log: m.Log, Warnings: m.Warnings, Mode: c.Mode, Endpoints: m.Endpoints, Policies: m.Policies, Addresses: m.Addresses, Maps: m.Maps,
-		SourceDir: c.SourceDir, StateDirs: dirs, KubeletPods: pods, Pools: pools, Exhausted: m.Leases.Exhausted, AuditIsMeant: c.Chained,
+		SourceDir: c.SourceDir, StateDirs: dirs, KubeletPods: pods, Pools: pools, Exhausted: m.Leases.Exhausted, AuditIsMeant: c.Chained.On,
 		SharedServices: func() []loadbalancer.Service { return c.sharedServices(m) }, HostPolicy: m.hostPolicy, KubeProxy: c.besideKubeProxy(),
 		KnowsClients: m.Clients.Known,
 	}

@@ -31,7 +31,13 @@ func (o *Owner) Admit(ctx context.Context, r *creator.Request) (*endpoint.Endpoi
 			"link %s is not supported: it looks like one of Weir or Cilium", host.Name)
 	}
 
-	r.Audit = r.Running || !o.Modes.Settings.Enforces(o.Namespace(r.PodNamespace, r.Labels))
+	// A pod that follows its namespace's label is enforced from its first packet.
+	wanted, err := o.Modes.addLabelled(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	r.Audit = r.Running || !wanted.Enforces(o.Namespace(r.PodNamespace, r.Labels))
 	if !r.Audit {
 		if err := attach.CheckEnforceable(r.HostIfIndex); err != nil {
 			return nil, v1.Errorf(v1.CodeInvalid, "see https://weirnet.github.io/weir/chained/#limits", "%v", err)
@@ -45,7 +51,9 @@ func (o *Owner) Admit(ctx context.Context, r *creator.Request) (*endpoint.Endpoi
 			return e, nil
 		case sameLink && strings.HasPrefix(row.ContainerID, chained.AdoptedPrefix):
 			if row.Pod.Name == r.PodName && row.Pod.UID == r.PodUID {
-				return e, errors.Join(e.WaitReady(ctx), o.Modes.apply(ctx, e))
+				notReady := e.WaitReady(ctx)
+				_, err := o.Modes.apply(ctx, e)
+				return e, errors.Join(notReady, err)
 			}
 			if err := o.Endpoints.Delete(ctx, e, "it was adopted for a former pod with its address"); err != nil {
 				return nil, err

@@ -13,6 +13,9 @@
 //
 // An ambiguous or unsupported link is named in a warning and left unchanged.
 //
+// The node is prepared for a labelled namespace before its first pod is enforced, and stays so until the last one is back
+// in audit (labels.go).
+//
 // Nothing here changes a link, a route or an address. So a link is known by its programs, not by a mark, and one that
 // cannot get its programs back stays up, with a warning.
 //

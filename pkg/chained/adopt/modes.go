@@ -43,10 +43,15 @@ type Modes struct {
 	BeforeStart func(context.Context) error
 	// BeforeEnforce runs for the endpoints that leave audit, which they do only if it succeeds. It may be nil.
 	BeforeEnforce func([]*endpoint.Row) error
+	// PrepareNode runs when a label has changed the Settings. isFirst says that they enforced nothing before.
+	PrepareNode func(ctx context.Context, isFirst bool)
 
 	failed    atomic.Bool // the last Apply
 	applying  sync.Mutex
 	unwatched unwatchedLinks
+
+	following sync.Mutex // guards prepared, and the changes of Settings.Labelled
+	prepared  []string   // the enforced namespaces for which the node is prepared
 }
 
 // Start brings the endpoints of the last agent to the present settings.
@@ -61,7 +66,7 @@ func (m *Modes) Start(ctx context.Context) error {
 	return nil
 }
 
-// warnOfUnknownNamespaces points at misspelt names, which enforce nothing.
+// warnOfUnknownNamespaces points at misspelt names and labels, which enforce nothing.
 func (m *Modes) warnOfUnknownNamespaces() {
 	var warnings []health.Warning
 	txn := m.Tables.DB.ReadTxn()
@@ -80,6 +85,17 @@ func (m *Modes) warnOfUnknownNamespaces() {
 			})
 		}
 	}
+
+	for n := range m.Tables.Namespaces.All(txn) {
+		if value, found := n.Labels[chained.EnforceLabel]; found && value != "true" && value != "false" {
+			warnings = append(warnings, health.Warning{
+				Code:    codeNamespace,
+				Subject: n.Name,
+				Text:    fmt.Sprintf("the label %s=%s of the namespace %s has no effect", chained.EnforceLabel, value, n.Name),
+				Next:    "give it the value true or false",
+			})
+		}
+	}
 	m.Warnings.Replace(codeNamespace, warnings...)
 }
 
@@ -95,7 +111,7 @@ func (m *Modes) Retry(ctx context.Context) error {
 
 // Apply brings every endpoint to the mode of its namespace, and warns if it cannot.
 func (m *Modes) Apply(ctx context.Context) error {
-	err := m.apply(ctx, m.Endpoints.List()...)
+	err := m.applyToAll(ctx)
 	m.failed.Store(err != nil)
 	m.unwatched.warn(m.Endpoints.Rows(), m.Warnings)
 	if err == nil {
@@ -112,23 +128,37 @@ func (m *Modes) Apply(ctx context.Context) error {
 	return err
 }
 
-func (m *Modes) wantsAudit(row *endpoint.Row) bool {
-	audit := !m.Settings.Enforces(row.Pod.Namespace)
+func (m *Modes) applyToAll(ctx context.Context) error {
+	wanted, err := m.apply(ctx, m.Endpoints.List()...)
+	return cmp.Or(err, m.dropUnlabelled(ctx, wanted))
+}
+
+// apply returns the settings that it has followed.
+func (m *Modes) apply(ctx context.Context, endpoints ...*endpoint.Endpoint) (wanted chained.Settings, err error) {
+	m.applying.Lock()
+	defer m.applying.Unlock()
+
+	if wanted, err = m.addLabelled(ctx); err != nil {
+		return wanted, err
+	}
+	m.awaitPeers(ctx)
+	return wanted, m.switchModes(ctx, wanted, endpoints)
+}
+
+func wantsAudit(s chained.Settings, row *endpoint.Row) bool {
+	audit := !s.Enforces(row.Pod.Namespace)
 	if row.Pod.Namespace == "" { // its record was lost
-		return !m.Settings.EnforcesAny() || (audit && row.Audit)
+		return !s.EnforcesAny() || (audit && row.Audit)
 	}
 	return audit
 }
 
-func (m *Modes) apply(ctx context.Context, endpoints ...*endpoint.Endpoint) (err error) {
-	m.applying.Lock()
-	defer m.applying.Unlock()
-
+func (m *Modes) switchModes(ctx context.Context, wanted chained.Settings, endpoints []*endpoint.Endpoint) (err error) {
 	changes := map[*endpoint.Endpoint]bool{} // to audit
 	var leavingAudit []*endpoint.Row
 	for _, e := range endpoints {
 		row := e.Row()
-		audit := m.wantsAudit(row)
+		audit := wantsAudit(wanted, row)
 		if audit { // also after a switch that was interrupted and then called off
 			err = cmp.Or(err, m.Flags.SetBalanced(row.ID, false))
 		}

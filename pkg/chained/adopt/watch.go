@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirnet/weir/pkg/chained/connections"
+	"github.com/weirnet/weir/pkg/endpointmanager"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/util/wait"
 	"github.com/weirnet/weir/pkg/workload"
@@ -25,7 +26,7 @@ func (a *Adopter) Start(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// Run adopts pods whenever the node's links or Pods change, until ctx ends. After each pass it calls
+// Run adopts pods whenever the node's links or Pods or a Namespace change, until ctx ends. After each pass it calls
 // applyModes. It must start when the runtime has been told to call weir-cni.
 func (a *Adopter) Run(ctx context.Context, applyModes func(context.Context) error) (err error) {
 	if a.earlyLinks, err = connections.HostIndexes(); err != nil {
@@ -43,8 +44,16 @@ func (a *Adopter) Run(ctx context.Context, applyModes func(context.Context) erro
 		})
 	})
 
+	// An endpoint may have been admitted before a label changed, and be listed only afterwards.
+	a.Endpoints.Observe(func(e endpointmanager.Event) {
+		if e.Kind == endpointmanager.EventCreated {
+			wait.Signal(changed)
+		}
+	})
+
 	pauses := wait.Backoff{First: shortestPause, Limit: longestPause}
 	for wait.Sleep(ctx, shortestPause) {
+		_, namespacesChanged := a.Tables.Namespaces.AllWatch(a.Tables.DB.ReadTxn())
 		err := a.adoptAll(ctx)
 		_ = applyModes(ctx) // it warns and retries by itself
 		a.warnUnfinished(err)
@@ -57,6 +66,7 @@ func (a *Adopter) Run(ctx context.Context, applyModes func(context.Context) erro
 		case <-ctx.Done():
 		case <-changed:
 			pauses.Reset()
+		case <-namespacesChanged:
 		case <-retry:
 		}
 	}

@@ -43,22 +43,33 @@ type MasqueradeExchange interface {
 // MasqueradeWatcher decides whether Weir translates for the audited pods of a node.
 type MasqueradeWatcher struct {
 	Node      string
-	Enforces  bool               // the settings enforce some namespace
+	Enforces  func() bool        // whether any namespace is enforced
 	Peers     MasqueradeExchange // nil: the nodes share nothing
 	Maps      *pinned.Maps
 	Addresses *ipcache.IPCache
 	Warnings  *health.Registry
 
 	masquerades atomic.Bool
-	published   *string
-	nextLook    time.Time
+
+	mu        sync.Mutex // for one decision at a time
+	published *string
+	nextLook  time.Time
 }
 
-// Start must run before pods leave audit.
+// Start continues the decision of the last agent. It includes BeforeEnforce.
 func (w *MasqueradeWatcher) Start(ctx context.Context) {
 	w.masquerades.Store(w.Maps.Config.Balanced(lxcmap.NodeID))
+	w.BeforeEnforce(ctx)
+}
+
+// BeforeEnforce must run before the first pods leave audit.
+func (w *MasqueradeWatcher) BeforeEnforce(ctx context.Context) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	w.nextLook = time.Time{}
 	w.lookAtNetfilter()
-	if !w.Enforces {
+	if !w.Enforces() {
 		return
 	}
 
@@ -71,7 +82,7 @@ func (w *MasqueradeWatcher) Start(ctx context.Context) {
 		})
 	}
 
-	w.apply(ctx, false)
+	w.apply(ctx, true, false)
 	if w.masquerades.Load() && w.Peers != nil {
 		wait.Sleep(ctx, peerReaction)
 	}
@@ -80,11 +91,10 @@ func (w *MasqueradeWatcher) Start(ctx context.Context) {
 // Run follows netfilter and the other nodes until ctx ends.
 func (w *MasqueradeWatcher) Run(ctx context.Context) {
 	var peerEnforces atomic.Bool
-	peerEnforces.Store(w.Peers != nil && w.Maps.Config.Balanced(lxcmap.NodeID)) // until the records say otherwise
-
 	var watch sync.WaitGroup
 	defer watch.Wait()
 	watchPeers := sync.OnceFunc(func() {
+		peerEnforces.Store(w.Maps.Config.Balanced(lxcmap.NodeID)) // until the records say otherwise
 		watch.Go(func() {
 			w.Peers.Watch(ctx, func(records map[string]string, err error) {
 				if err == nil {
@@ -94,12 +104,20 @@ func (w *MasqueradeWatcher) Run(ctx context.Context) {
 		})
 	})
 
-	for ; ctx.Err() == nil; wait.Sleep(ctx, shortestPause) {
+	decide := func() (ok bool) {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+
 		w.lookAtNetfilter()
-		if w.masquerades.Load() && !w.Enforces && w.Peers != nil {
+		enforces := w.Enforces()
+		if w.masquerades.Load() && !enforces && w.Peers != nil {
 			watchPeers()
 		}
-		if !w.apply(ctx, peerEnforces.Load()) {
+		return w.apply(ctx, enforces, peerEnforces.Load())
+	}
+
+	for ; ctx.Err() == nil; wait.Sleep(ctx, shortestPause) {
+		if !decide() {
 			wait.Sleep(ctx, peerReaction)
 		}
 	}
@@ -161,10 +179,10 @@ func (w *MasqueradeWatcher) lookAtNetfilter() {
 }
 
 // apply sets the kernel's flag, the node's record and the warning. It reports whether all went well.
-func (w *MasqueradeWatcher) apply(ctx context.Context, peerEnforces bool) bool {
+func (w *MasqueradeWatcher) apply(ctx context.Context, enforces, peerEnforces bool) bool {
 	masquerades := w.masquerades.Load()
-	balanced := masquerades && (w.Enforces || peerEnforces)
-	err := errors.Join(w.Maps.Config.SetBalanced(lxcmap.NodeID, balanced), w.publish(ctx, masquerades))
+	balanced := masquerades && (enforces || peerEnforces)
+	err := errors.Join(w.Maps.Config.SetBalanced(lxcmap.NodeID, balanced), w.publish(ctx, enforces, masquerades))
 
 	warning := health.Warning{
 		Code: code,
@@ -188,9 +206,9 @@ func (w *MasqueradeWatcher) apply(ctx context.Context, peerEnforces bool) bool {
 	return err == nil
 }
 
-func (w *MasqueradeWatcher) publish(ctx context.Context, masquerades bool) error {
+func (w *MasqueradeWatcher) publish(ctx context.Context, enforces, masquerades bool) error {
 	var words []string
-	if w.Enforces {
+	if enforces {
 		words = append(words, wordEnforces)
 	}
 	if masquerades {

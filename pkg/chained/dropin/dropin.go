@@ -136,7 +136,7 @@ func (c Config) fileFor(n network, f folders) (file, error) {
 		return file{}, err
 	}
 
-	settings := map[string]any{"mode": c.Settings.Mode, "enforceNamespaces": c.Settings.Namespaces}
+	settings := map[string]any{"mode": c.Settings.Mode, "enforceNamespaces": c.Settings.Enforced()}
 	entry := map[string]any{
 		"type":             pluginType,
 		"socket":           c.Socket,

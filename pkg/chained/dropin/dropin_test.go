@@ -243,3 +243,21 @@ func TestTheEntryOfAMeshStaysInTheCopyUntilTheMeshRemovesIt(t *testing.T) {
 		require.Equal(t, "net 0.3.1 ptp tuning weir-cni", f.chain(), mesh)
 	}
 }
+
+func TestAnAgentThatHasNotReadTheLabelsLeavesAFileThatEnforces(t *testing.T) {
+	for _, mergedCopy := range []bool{false, true} {
+		for _, labelled := range [][]string{nil, {"shop"}} {
+			f := newFolder(t, mergedCopy)
+			f.write(original, ptp)
+			f.Settings.Labelled = &chained.Labelled{}
+			f.Settings.Labelled.Set(labelled, time.Now())
+			_, err := f.step.Ensure(t.Context())
+			require.NoError(t, err)
+			require.Len(t, files(f.Dir), 1)
+
+			f.Settings.Labelled = &chained.Labelled{}
+			require.NoError(t, f.Withdraw())
+			require.Len(t, files(f.Dir), len(labelled), "merged copy: %t", mergedCopy)
+		}
+	}
+}

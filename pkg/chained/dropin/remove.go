@@ -2,6 +2,7 @@ package dropin
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
@@ -17,10 +18,27 @@ const reloadPause = 2 * time.Second
 
 // Withdraw is for an agent that stops, and may never return. Its file stays only if it must hold enforced pods back.
 func (i *Installer) Withdraw() error {
-	if i.Settings.EnforcesAny() {
+	dir := i.folders().confDir()
+	mayBeLabelled := i.Settings.Labelled.IsUnread() && slices.ContainsFunc(files(dir), enforcesNamespaces)
+	if i.Settings.EnforcesAny() || mayBeLabelled {
 		return nil
 	}
-	return removeFiles(i.folders().confDir())
+	return removeFiles(dir)
+}
+
+// enforcesNamespaces reports whether a drop-in or a merged copy names an enforced namespace.
+func enforcesNamespaces(path string) bool {
+	type entry struct {
+		Chained struct{ EnforceNamespaces []string }
+	}
+	var conf struct {
+		entry
+		Plugins []entry
+	}
+	text, _ := os.ReadFile(path)    // an unreadable file holds no pod back
+	_ = json.Unmarshal(text, &conf) // another plugin may give the key another meaning
+
+	return slices.ContainsFunc(append(conf.Plugins, conf.entry), func(e entry) bool { return len(e.Chained.EnforceNamespaces) > 0 })
 }
 
 // Uninstall removes Weir's file, and then the program. It may be repeated.

@@ -20,6 +20,7 @@ import (
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/explain"
+	"github.com/weirnet/weir/pkg/policy/pernamespace"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/util/spell"
@@ -36,7 +37,7 @@ const (
 )
 
 // Note is the line of chained mode in the agent's status.
-func Note(rows []*endpoint.Row, node policytypes.Mode) gen.Component {
+func Note(rows []*endpoint.Row, node policytypes.Mode, open []pernamespace.Exposure) gen.Component {
 	var audited, exempt int
 	enforced := map[string]bool{}
 	for _, r := range rows {
@@ -52,7 +53,11 @@ func Note(rows []*endpoint.Row, node policytypes.Mode) gen.Component {
 
 	message := fmt.Sprintf("pods in audit: %d, enforced: %d", audited, len(rows)-audited-exempt)
 	if len(enforced) > 0 {
-		message += " (in " + spell.FirstFew(slices.Sorted(maps.Keys(enforced)), 10) + ")"
+		var names []string
+		for _, namespace := range slices.Sorted(maps.Keys(enforced)) {
+			names = append(names, namespace+openness(namespace, open))
+		}
+		message += " (in " + spell.FirstFew(names, 10) + ")"
 	}
 	if exempt > 0 {
 		message += fmt.Sprintf(", with enforcement off: %d", exempt)
@@ -64,6 +69,22 @@ func Note(rows []*endpoint.Row, node policytypes.Mode) gen.Component {
 		Message: message,
 		Next:    "weir check enforcement lists the connections that enforcement or an uninstall would end",
 	}
+}
+
+// openness qualifies an enforced namespace in which all pods may call some or all workloads.
+func openness(namespace string, open []pernamespace.Exposure) (words string) {
+	for _, e := range open {
+		switch {
+		case e.Namespace != namespace:
+		case e.OnPurpose:
+			return " [open on purpose]"
+		case e.Workload == "":
+			return " [open]"
+		default:
+			words = " [partly open]"
+		}
+	}
+	return words
 }
 
 // Reporter lists what a change of mode would disrupt.

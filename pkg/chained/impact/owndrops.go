@@ -22,7 +22,7 @@ type OwnDrops struct {
 	Routers  func() []routerpod.Placement
 	Settings chained.Settings
 	Mode     policytypes.Mode // of the node
-	Started  time.Time        // when Settings came into force
+	Started  time.Time        // of the agent
 }
 
 // disruptions returns one for each workload, reason, direction and IP family.
@@ -47,8 +47,11 @@ func (o OwnDrops) disruptions(rows []*endpoint.Row) (found []gen.Disruption) {
 
 // isCutAlready reports whether enforcement has begun since the packet passed. Under the emergency switch, later ones pass too.
 func (o OwnDrops) isCutAlready(e owndrops.Entry, p owndrops.Packet) bool {
-	isEnforced := o.Settings.Enforces(e.Namespace) || (e.Poses && o.Settings.EnforcesAny())
-	return isEnforced && (p.Passed.Before(o.Started) || p.Passed.Before(e.Dropped))
+	since, isEnforced := o.Settings.EnforcesSince(e.Namespace)
+	if e.Poses {
+		since, isEnforced = o.Settings.EnforcesAnySince()
+	}
+	return isEnforced && (p.Passed.Before(o.Started) || p.Passed.Before(since) || p.Passed.Before(e.Dropped))
 }
 
 func isRouted(routers []routerpod.Placement, k owndrops.Key, p owndrops.Packet) bool {

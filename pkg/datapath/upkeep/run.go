@@ -49,6 +49,9 @@ func (k *Keeper) Run(ctx context.Context, node, datapath time.Duration) error {
 // Wake makes Run check the node now. It does not wait.
 func (k *Keeper) Wake() { wait.Signal(k.wake) }
 
+// Check is Wake for a caller that must wait for the result. A step that fails gets a warning.
+func (k *Keeper) Check(ctx context.Context) { k.check(ctx) }
+
 // check does the steps with Ensure.
 func (k *Keeper) check(ctx context.Context, unchanged ...Topic) {
 	k.pass(ctx, round{}, unchanged, nodeStepDue)

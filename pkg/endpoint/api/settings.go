@@ -29,7 +29,7 @@ func (a *Endpoints) Change(ctx context.Context, ref id.Ref, s gen.EndpointSettin
 		return gen.Endpoint{}, true, v1.Errorf(v1.CodeInvalid, "correct the field and send the request again", "settings: %w", err)
 	}
 	if s.Audit != nil && a.FixedAudit {
-		const next = "change chained-mode or chained-enforce-namespaces, or free one pod with weir endpoint enforcement ID never"
+		const next = "change the namespace's label weir.dev/enforce, chained-mode or chained-enforce-namespaces, or free one pod with weir endpoint enforcement ID never"
 		return gen.Endpoint{}, true, v1.Errorf(v1.CodeInvalid, next, "in chained mode, pods are audited by namespace")
 	}
 	e, err := a.Manager.Lookup(ref)

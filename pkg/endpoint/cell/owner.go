@@ -39,15 +39,16 @@ func (c Config) withOwnLinks(m startup.Module) startup.Module {
 func (c Config) withForeignLinks(m startup.Module) startup.Module {
 	owner := &adopt.Owner{}
 	m.Provide = append(m.Provide, c.newModes, func() (regenerator.Owner, *endpoint.SettingsBook) { return owner, nil })
-	m.Invoke = append(m.Invoke, func(n foreignNeeds) error { // only now, because the manager needs the owner
+	m.Invoke = append(m.Invoke, func(n foreignNeeds) { // only now, because the manager needs the owner
 		*owner = adopt.Owner{Tables: n.Tables, Endpoints: n.Endpoints, Modes: n.Modes, Namespace: n.Metadata.PodNamespace}
 		n.Keeper.AddRepairs(owner.SweepStep())
-		return n.Maps.Config.SetChained(c.Chained.AuditProxy, c.Chained.EnforcesAny())
 	})
 
+	read := func(_ context.Context, modes *adopt.Modes) error { return modes.ReadLabels() }
 	start := func(ctx context.Context, modes *adopt.Modes) error { return modes.Start(ctx) }
 	retry := func(ctx context.Context, modes *adopt.Modes) error { return modes.Retry(ctx) }
 	m.Steps = append(m.Steps,
+		startup.Do(adopt.StepLabels, read, startup.Sources),
 		startup.Do(adopt.StepModes, start, startup.Services),
 		startup.Repeat("repeating failed changes of mode", 10*time.Second, retry, adopt.StepModes))
 	return m
@@ -60,7 +61,6 @@ type foreignNeeds struct {
 	Modes     *adopt.Modes
 	Metadata  *metadata.Resolver
 	Keeper    *upkeep.Keeper
-	Maps      *pinned.Maps
 }
 
 func (c Config) newModes(e *endpointmanager.Manager, t *tables.Tables, m *pinned.Maps, warnings *health.Registry) *adopt.Modes {

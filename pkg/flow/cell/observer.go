@@ -58,6 +58,7 @@ type modules struct {
 	Tables    *tables.Tables
 	Policies  *repository.Repository
 	Explainer why.Explainer
+	Open      why.OpenPods
 	Source    *filesource.Source
 	Endpoints *endpointmanager.Manager
 	Maps      *pinned.Maps
@@ -65,7 +66,7 @@ type modules struct {
 
 func (c ObserverConfig) serve(_ context.Context, m modules) error {
 	m.Explainer.SourceStates = m.Source.Sources
-	h := transport.Handler(&server.Server{Flows: m.Flows, Agent: agent{m.Explainer, m}, Socket: c.Socket, Addr: c.Addr, Recorder: m.Recorder, Denials: m.Denials})
+	h := transport.Handler(&server.Server{Flows: m.Flows, Agent: agent{m.Explainer, m}, Socket: c.Socket, Addr: c.Addr, Recorder: m.Recorder, Denials: m.Denials, IsOpen: m.Open.Has})
 	local := server.Listener{Setting: "hubble-socket-path", Warnings: m.Warnings, Log: m.Log,
 		Listen: func() (net.Listener, error) { return api.Listen(c.Socket, c.SocketGroup) }}
 	m.Start.Go("flows on the socket", local.Open(h))

@@ -45,8 +45,9 @@ type Server struct {
 	Socket string         // path of the unix socket
 	Addr   netip.AddrPort // on TCP; invalid: none. All nodes use the same port.
 
-	Recorder recorder // nil: GetHistory is not served
-	Denials  reviewer // nil: no row is judged again
+	IsOpen   func(*endpoint.Row) bool // nil: ListEndpoints does not say
+	Recorder recorder                 // nil: GetHistory is not served
+	Denials  reviewer                 // nil: no row is judged again
 }
 
 // ServerStatus describes the history. The rate is that of the last minute.

@@ -87,6 +87,9 @@ func (s *Server) ListEndpoints(_ context.Context, r *flowv1.ListEndpointsRequest
 		for _, a := range row.Addrs() {
 			e.Addresses = append(e.Addresses, a.String())
 		}
+		if s.IsOpen != nil {
+			e.Open = new(s.IsOpen(row))
+		}
 		if e.Name == r.Detail {
 			e.Labels = row.Labels.Strings()
 			for _, st := range s.Agent.Stations(row.ID) {

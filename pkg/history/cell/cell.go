@@ -45,8 +45,8 @@ func (c Config) newTracker(rows *recorder.Recorder, explainer why.Explainer, sou
 
 	tracker := opendenials.New(rows, judge.Judge)
 	tracker.Unheard = judge.Unheard
-	if c.Chained.On && c.Chained.EnforcesAny() {
-		tracker.Predict = judge.Predict
+	if c.Chained.On {
+		tracker.Predict, tracker.MayPredict = judge.Predict, c.Chained.EnforcesAny
 	}
 	explainer.Policies.ObserveObjects(func(_, _ []*types.Policy, _ uint64) { tracker.PoliciesChanged() })
 	return tracker, judge.Nodes

@@ -22,10 +22,12 @@ type prediction struct {
 	denial  *history.Row // the last attempt that was denied; nil: none was
 }
 
+func (t *Tracker) predicts() bool { return t.Predict != nil && (t.MayPredict == nil || t.MayPredict()) }
+
 // predictedDenials returns the rows that the servers' nodes would have recorded, had the calls reached them.
 // It judges a row again only after a further attempt, and only if the policies have changed.
 func (t *Tracker) predictedDenials(rows []*history.Row) (denials []*history.Row) {
-	if t.Predict == nil {
+	if !t.predicts() {
 		return nil
 	}
 
@@ -81,7 +83,12 @@ func (j Judge) Predict(row *history.Row) string {
 	isNetworkPolicy := func(p *types.Policy) bool {
 		return p.Resource.Namespace == namespace && otherengine.IsNetworkPolicy(p.Resource)
 	}
-	if !j.Chained.Enforces(namespace) || !slices.ContainsFunc(policies, isNetworkPolicy) {
+	since, isEnforced := j.Chained.EnforcesSince(namespace)
+	if !isEnforced || !slices.ContainsFunc(policies, isNetworkPolicy) {
+		return ""
+	}
+
+	if row.Last.Before(since) { // it has met audit mode
 		return ""
 	}
 

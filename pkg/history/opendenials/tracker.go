@@ -62,9 +62,10 @@ type datedVerdict struct {
 
 // Tracker is safe for concurrent use.
 type Tracker struct {
-	// Predict and Unheard may be nil. Set them before Run.
-	Predict PredictFunc
-	Unheard UnheardFunc
+	// These may be nil. Set them before Run.
+	Predict    PredictFunc
+	MayPredict func() bool // false spares the work of Predict; call PoliciesChanged when it changes
+	Unheard    UnheardFunc
 
 	recorder Recorder
 	judge    JudgeFunc
@@ -121,19 +122,29 @@ func (t *Tracker) Run(ctx context.Context, report func(context.Context, []Denial
 		case <-ctx.Done():
 		}
 
-		if !hasRecent && t.Predict == nil {
-			select {
-			case <-t.recorder.Denied():
-			case <-t.hasNewRows:
-			case <-ctx.Done():
-			}
+		if !hasRecent {
+			t.awaitWork(ctx)
 		}
+	}
+}
+
+// awaitWork returns when there is a denial to review, or calls must be predicted.
+func (t *Tracker) awaitWork(ctx context.Context) {
+	for !t.predicts() {
+		select {
+		case <-t.changed:
+			continue
+		case <-t.recorder.Denied():
+		case <-t.hasNewRows:
+		case <-ctx.Done():
+		}
+		return
 	}
 }
 
 // Mark gives the denied rows of the recorder's answer their reviews, and adds the predicted denials of its calls.
 func (t *Tracker) Mark(record *history.Record) {
-	if t.Predict == nil && !slices.ContainsFunc(record.Rows(), isDenied) {
+	if !t.predicts() && !slices.ContainsFunc(record.Rows(), isDenied) {
 		return
 	}
 

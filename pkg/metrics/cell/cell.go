@@ -33,6 +33,7 @@ import (
 	"github.com/weirnet/weir/pkg/service"
 	"github.com/weirnet/weir/pkg/sharing"
 	"github.com/weirnet/weir/pkg/util/startup"
+	"github.com/weirnet/weir/pkg/why"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
@@ -92,6 +93,7 @@ type counted struct {
 	Prober     *cluster.Prober
 	Encryption *encryption.Manager
 	Denials    *opendenials.Tracker
+	Open       why.OpenPods
 }
 
 func (c Config) newServer(m counted) *metrics.Server {
@@ -101,7 +103,7 @@ func (c Config) newServer(m counted) *metrics.Server {
 		Pools: m.Leases.Pools, Exported: m.Exporter.Counts, UnknownEnds: m.Parser.UnknownEnds,
 		ConntrackSize: max(m.Maps.CT4.Map().MaxEntries(), m.Maps.CT6.Map().MaxEntries()), IPCacheSize: m.Maps.IPCache.Map().MaxEntries(),
 		Repairs: m.Keeper.Repairs, MissedServices: m.Balancer.Missed, Probes: m.Prober.Probes, Backups: m.Maps.Backups.Usage, Encryption: m.Encryption.Status,
-		OpenDenials: m.Denials.ByNamespace,
+		OpenDenials: m.Denials.ByNamespace, OpenPods: m.Open.List,
 	}}
 	if m.Sharing != nil {
 		s.From.Store = m.Sharing.Status

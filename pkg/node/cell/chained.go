@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/weirnet/weir/pkg/chained/adopt"
 	"github.com/weirnet/weir/pkg/datapath/upkeep"
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/ipam"
@@ -18,7 +19,7 @@ func (c Config) chainedModule() startup.Module {
 	return startup.Module{
 		ID: "node", Does: "identities of nodes and their pods",
 		Provide: []any{newEmptyLeases, newChainedKeeper, c.newNode, c.newCluster, c.newEncryption, c.newProber, c.newStandIns, newPorts},
-		Steps:   append(c.commonSteps(), startup.Do(startup.Node, startChained, stepStandIns)),
+		Steps:   append(c.commonSteps(), startup.Do(startup.Node, startChained, stepStandIns, adopt.StepLabels)),
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	kubelabels "k8s.io/apimachinery/pkg/labels"
 
+	"github.com/weirnet/weir/pkg/chained"
 	"github.com/weirnet/weir/pkg/util/spell"
 )
 
@@ -95,7 +96,9 @@ func ProposeGroups(all []GroupCandidate) (proposals []GroupProposal) {
 	for _, n := range all {
 		series[n.stem()] = append(series[n.stem()], n)
 		for key, value := range CommonLabels(n.Name, n.Labels) {
-			members[Group{key, value}] = append(members[Group{key, value}], n)
+			if key != chained.EnforceLabel && key != OpenLabel { // any namespace may get these next
+				members[Group{key, value}] = append(members[Group{key, value}], n)
+			}
 		}
 	}
 

@@ -39,7 +39,7 @@ type Config struct {
 	Mesh              bool           // the cluster can have peers
 	HostPolicy        bool           // the node has built-in rules, which must admit them
 
-	HostPolicyRefusal string // see filesource.Config
+	HostPolicyRefusal func() string // see filesource.Config
 
 	Limits      budget.Limits
 	ClusterPods []netip.Prefix // the prefixes of all pods, beside those of the Nodes

@@ -24,7 +24,7 @@ func withoutAudited(versions map[string]string, s chained.Settings, audited map[
 		return versions
 	}
 	out := map[string]string{chained.AuditKey: "true"}
-	for _, namespace := range s.Namespaces {
+	for _, namespace := range s.Enforced() {
 		if version := versions[policyapi.KindNamespaced]; version != "" && !audited[namespace] {
 			out[chained.NamespaceKey(policyapi.KindNamespaced, namespace)] = version
 		}

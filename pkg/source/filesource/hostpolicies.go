@@ -14,7 +14,7 @@ import (
 // refuseHostPolicies returns a problem for each host policy of a text that the agent would store without enforcing it.
 // One that is stored with the same rules passes, so that its file can be applied again. The caller holds s.pipeline.
 func (s *Source) refuseHostPolicies(c *manifest.Contents, name string) (problems []source.Problem) {
-	if s.cfg.HostPolicyRefusal == "" {
+	if s.cfg.HostPolicyRefusal == nil || s.cfg.HostPolicyRefusal() == "" {
 		return nil
 	}
 
@@ -22,7 +22,7 @@ func (s *Source) refuseHostPolicies(c *manifest.Contents, name string) (problems
 		p := c.Policies[id]
 		isForNodes := slices.ContainsFunc(p.Policies, func(p *policytypes.Policy) bool { return p.Nodes })
 		if isForNodes && !s.storesRulesOf(id, p) {
-			text := p.Object.String() + " has a nodeSelector and would have no effect, because " + s.cfg.HostPolicyRefusal
+			text := p.Object.String() + " has a nodeSelector and would have no effect, because " + s.cfg.HostPolicyRefusal()
 			problems = append(problems, source.Problem{File: name, Line: c.Lines[id], Text: text})
 		}
 	}

@@ -23,7 +23,7 @@ func TestPutRefusesOnlyNewRulesForNodesWhileHostPolicyIsOff(t *testing.T) {
 	}
 	require.Empty(t, refusal("name: stored", "spec: "+forNodes))
 
-	s.cfg.HostPolicyRefusal = "it is off"
+	s.cfg.HostPolicyRefusal = func() string { return "it is off" }
 	assert.Contains(t, refusal("name: new", "spec: "+forNodes), "because it is off")
 	assert.Contains(t, refusal("name: new", "specs: ["+forPods+", "+forNodes+"]"), "because it is off")
 	assert.Contains(t, refusal("name: stored", "spec: {nodeSelector: {}, egress: [{}]}"), "because it is off")

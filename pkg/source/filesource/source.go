@@ -27,7 +27,7 @@ type Config struct {
 	Warnings *health.Registry // nil: no warnings
 	Logger   *slog.Logger
 
-	HostPolicyRefusal string // why Put refuses new and changed host policies, with the next step; empty: it takes them
+	HostPolicyRefusal func() string // why Put refuses new and changed host policies, with the next step; nil or empty: it takes them
 }
 
 // Source reads the folders, and gives their objects to a pipeline.
