@@ -102,7 +102,7 @@ func (m *month) awaitAnswers(since time.Time, workloads ...workload) {
 
 // patternsOf returns a pattern of "CLIENT SERVER" for each call that the workloads make, or get as members of a group.
 func patternsOf(workloads ...workload) (patterns []string) {
-	callers := map[string]string{"metrics": "monitoring", "routes": "ingress", "instances": "cnpg-system", "ray": "ml", "ingress": "outside"}
+	callers := map[string]string{"metrics": "monitoring", "routes": "ingress", "instances": "cnpg-system", "ray": "ml", "ingress": "outside", "backends": "traefik"}
 
 	for _, w := range workloads {
 		if w.idle || w.kind == "CronJob" {

@@ -66,6 +66,7 @@ func TestChainedMonthWithIsolatedNamespaces(t *testing.T) {
 		{"call node ports from outside", m.callNodePorts},
 		{"isolate the wiki", m.isolateWiki},
 		{"tighten the database under load", m.tightenDatabase},
+		{"trust the platform", m.trustPlatform},
 		{"use the emergency switch while a node is dead", m.useEmergencySwitch},
 	} {
 		m.note("# %s\n", step.name)
@@ -213,7 +214,7 @@ func (m *month) isolate() {
 	m.note("%s\n", m.must(m.atHome("tail -n +1 $(find policies -type f)")))
 
 	m.checkAndApply()
-	m.user(strings.Replace(m.readmeCommand("chained.enforceNamespaces"), "{default}", "{shop}", 1))
+	m.user(strings.Replace(m.readmeCommand("chained.enforceNamespaces"), "{default}", "{shop}", 1) + " --set metrics.enabled=true")
 	m.followReadme("rollout status", "chained.mode=enforce", "rollout status")
 	m.awaitAnswers(time.Now(), slices.Concat(platform, applications)...)
 }
