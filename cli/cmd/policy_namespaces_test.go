@@ -364,7 +364,7 @@ func TestUnusedListsOnlyTheRulesBetweenNamespaces(t *testing.T) {
 func TestAGroupReplacesThePoliciesOfItsMembers(t *testing.T) {
 	s := newAdviceScene(t)
 	s.saw(callsOfPreviews("pr-1", "pr-2"))
-	flags := s.advised(s.suggest("--per-namespace"), `give (--group-namespaces \S+)`)
+	flags := s.advised(s.suggest("--per-namespace"), `run:\n.* (--group-namespaces \S+)`)
 
 	grouped := s.suggest(flags...)
 	assert.Contains(t, grouped, "stays open: all calls between the namespaces with the label purpose=preview")

@@ -86,8 +86,9 @@ var platformAdviceCases = []adviceCase{
 		s.saw(callsOfPlatform())
 		s.suggest("--per-namespace")
 
-		moved := sceneApp("ingress/proxy")
-		s.saw(verdictsOf(visitor, moved, 443), deniedAtLastEnd(moved, adviceWeb, 80), deniedAtLastEnd(moved, wikiWeb, 80), deniedAtLastEnd(wikiWeb, advicePG, 22))
+		moved, forwarded := sceneApp("ingress/proxy"), visitor
+		forwarded.Forwarded = true
+		s.saw(verdictsOf(forwarded, moved, 443), deniedAtLastEnd(moved, adviceWeb, 80), deniedAtLastEnd(moved, wikiWeb, 80), deniedAtLastEnd(wikiWeb, advicePG, 22))
 		assert.NotContains(s, s.weir("policy", "suggest", s.record, "--denied", "--for", "wiki/web", "--into", "policies"), "--trust")
 
 		output := s.weir("policy", "suggest", s.record, "--denied", "--for", "ingress/proxy", "--into", "policies")
@@ -99,7 +100,8 @@ var platformAdviceCases = []adviceCase{
 	{"a repair for a pipeline", []string{"to give the next such namespace their rights"}, func(s *adviceScene) {
 		first := slices.Concat(verdictsOf(pipeline(101), advicePG, 5432), verdictsOf(pipeline(102), advicePG, 5432))
 		s.saw(first)
-		assert.Contains(s, s.suggest("--per-namespace"), "give --group-namespaces purpose=ci")
+		assert.Contains(s, s.suggest("--per-namespace"), "purpose=ci (like namespaces)")
+		assert.Contains(s, s.suggest(), "give --group-namespaces purpose=ci")
 
 		s.saw(first, deniedAtLastEnd(pipeline(103), advicePG, 5432))
 		output := s.weir("policy", "suggest", s.record, "--denied", "--for", "ci-103/job/runner-103", "--into", "policies")
@@ -207,15 +209,17 @@ func TestTrustEndsWithItsNamespace(t *testing.T) {
 }
 
 func TestATenantCannotTrustItself(t *testing.T) {
-	for name, forged := range map[string]string{
-		"by an annotation in the cluster": "annotations: {weir.dev/trusted: other}",
-		"by a rule for all ports":         "labels: {}",
+	const annotation, ownPods = "annotations: {weir.dev/trusted: other}", "{fromEndpoints: [{}]}"
+	for name, forged := range map[string]struct{ metadata, rule string }{
+		"by an annotation in the cluster": {annotation, ownPods},
+		"by one of a tightened policy":    {annotation, "{fromEntities: [remote-node]}"},
+		"by a rule for all ports":         {"labels: {}", ownPods},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := platformScene(t)
 			s.objects = sceneDeployment("guest/app", "") + `---
-{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {namespace: guest, name: suggested-namespace, ` + forged + `},
-  spec: {endpointSelector: {}, ingress: [{fromEndpoints: [{}]}, {fromEndpoints: [{matchLabels: {"k8s:io.kubernetes.pod.namespace": other}}]}]}}`
+{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {namespace: guest, name: suggested-namespace, ` + forged.metadata + `},
+  spec: {endpointSelector: {}, ingress: [` + forged.rule + `, {fromEndpoints: [{matchLabels: {"k8s:io.kubernetes.pod.namespace": other}}]}]}}`
 
 			s.suggest("--live")
 			require.Contains(t, s.files(), "policies/guest/namespace.yaml")

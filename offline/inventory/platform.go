@@ -102,7 +102,7 @@ func (inv *Inventory) Roles(recorded []*traffic.Connection) map[history.Workload
 	isPublic := map[history.Workload]bool{}
 	isOfApplication := map[serverPort]bool{}
 	for _, c := range recorded {
-		isPublic[c.Server()] = isPublic[c.Server()] || (c.Passed() && c.From.IsOutside())
+		isPublic[c.Server()] = isPublic[c.Server()] || (c.Passed() && (c.From.IsOutside() || c.From.Forwarded))
 		if c.ViaService {
 			isOfApplication[serverPort{c.Server(), c.Port}] = true
 		}

@@ -10,7 +10,8 @@
 // only for what they deny (grow.go), so that a short record takes nothing away and the user's edits stay.
 //
 // A coarse namespace gets one policy instead (coarse.go), whose rules join the flows of its workloads. The earlier
-// suggestions decide which namespaces are coarse (levels.go).
+// suggestions decide which namespaces are coarse (levels.go). The user may trust clients on every port (trust.go) and
+// open Services to all pods (opentoall.go). A first run proposes both, but never chooses them (offer.go).
 //
 // A record shows only what has happened, so a rule that is too exact breaks at the next ordinary change. Rules are
 // therefore widened where the record shows such a change coming: for a pod that moves to another node (lasting.go), for

@@ -324,8 +324,8 @@ func (m *maker) retireFormer(policies []*types.Policy) {
 	}
 }
 
-// proposeGroups warns of the namespaces that are alike, and in no group.
-func (m *maker) proposeGroups() []pernamespace.GroupProposal {
+// likeNamespaces returns the namespaces that are alike, and in no group.
+func (m *maker) likeNamespaces() []pernamespace.GroupProposal {
 	var candidates []pernamespace.GroupCandidate
 	for namespace, workloads := range m.byNamespace {
 		n := pernamespace.GroupCandidate{Name: namespace, Labels: m.nsGroups.labels[namespace]}
@@ -336,10 +336,5 @@ func (m *maker) proposeGroups() []pernamespace.GroupProposal {
 		}
 		candidates = append(candidates, n)
 	}
-
-	proposals := pernamespace.ProposeGroups(candidates)
-	for _, p := range proposals {
-		m.addWarning(warnings.Warning{Kind: warnings.LikeNamespaces, Text: p.Text})
-	}
-	return proposals
+	return pernamespace.ProposeGroups(candidates)
 }

@@ -8,8 +8,21 @@ import (
 	"github.com/weirnet/weir/offline/inventory"
 	"github.com/weirnet/weir/offline/proposal"
 	"github.com/weirnet/weir/offline/traffic"
+	"github.com/weirnet/weir/offline/warnings"
 	"github.com/weirnet/weir/pkg/policy/pernamespace"
 )
+
+// proposeFlags makes the offer, and warns of the like namespaces that it lacks.
+func (m *maker) proposeFlags(sightings []sighting) {
+	alike := m.likeNamespaces()
+	offer := m.offerPlatform(sightings, alike)
+	for _, p := range alike {
+		if len(offer) == 0 || !p.IsSeries() {
+			m.addWarning(warnings.Warning{Kind: warnings.LikeNamespaces, Text: p.Text})
+		}
+	}
+	m.result.Proposal.Offer = offer
+}
 
 // offerPlatform returns the flags that a first suggestion for whole namespaces proposes. It leaves out what they would refuse,
 // so that the user can give all at once.

@@ -160,7 +160,7 @@ func (m *maker) suggest(sightings []sighting) (Result, error) {
 	m.noteUnremembered()
 	m.result.Proposal.Closes = m.listClosed()
 	m.result.Proposal.Open = slices.Concat(m.listOpenInCoarse(), m.listOpen())
-	m.result.Proposal.Offer = m.offerPlatform(sightings, m.proposeGroups())
+	m.proposeFlags(sightings)
 	if err := m.finishGroups(); err != nil {
 		return Result{}, err
 	}

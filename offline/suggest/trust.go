@@ -111,7 +111,9 @@ func (m *maker) readPlatformChoices() error {
 func (m *maker) rememberTrust() {
 	for namespace, earlier := range m.suggestedBefore {
 		i := m.earlierNamespacePolicy(namespace)
-		if i < 0 || !m.isInDirectory(earlier[i]) {
+
+		// Only a coarse policy has lost the cluster's annotation on its way into the directory; see updateKeptTrust.
+		if i < 0 || !m.isInDirectory(earlier[i]) || !pernamespace.IsCoarse(m.keep(earlier[i]).before) {
 			continue
 		}
 		for _, c := range listedIn(earlier[i]) {
