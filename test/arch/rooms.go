@@ -21,7 +21,7 @@ func CheckDocs(pkgs []Package) []Problem {
 	var out []Problem
 	for _, p := range pkgs {
 		if slices.ContainsFunc(p.GoFiles, byHand) && !generated(p.rel()) && !slices.Contains(p.GoFiles, "doc.go") {
-			out = append(out, Problem{"docs", fmt.Sprintf("%s has no doc.go; say what it is, its neighbours and its rules", p.rel())})
+			out = append(out, Problem{"docs", fmt.Sprintf("%s has no doc.go; say what it is for, and its approach", p.rel())})
 		}
 	}
 	return out
