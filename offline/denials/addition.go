@@ -132,7 +132,7 @@ func (p *planner) rulesIn(holder *types.Policy, row *history.Row, direction type
 // isAdmitted says that the NetworkPolicies alone allow its call already.
 func (p *planner) placed(additions []Addition, isAdmitted bool) (all []Addition) {
 	for _, a := range additions {
-		r := proposal.NewRule{
+		r := proposal.RuleToPlace{
 			Direction:  a.Direction,
 			Subject:    a.subject,
 			Pods:       p.podsOf(a.subject),

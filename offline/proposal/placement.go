@@ -11,8 +11,8 @@ import (
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
-// NewRule is a new rule, as far as its place depends on it.
-type NewRule struct {
+// RuleToPlace is a new rule, as far as its place depends on it.
+type RuleToPlace struct {
 	Direction types.Direction
 	Subject   labels.Selector
 	Pods      []labels.LabelArray // the known ones that Subject selects
@@ -29,11 +29,11 @@ type Target struct {
 	// Supplements is the name of the NetworkPolicy that isolates those pods.
 	Supplements string
 
-	rule NewRule // with the pods of this target
+	rule RuleToPlace // with the pods of this target
 }
 
 // Targets returns at least one. There are several if the rule's pods are isolated in different ways.
-func (r NewRule) Targets(policies []*types.Policy) (targets []Target) {
+func (r RuleToPlace) Targets(policies []*types.Policy) (targets []Target) {
 	for {
 		isolating := r.Isolating(policies)
 		target := r.TargetUnder(isolating)
@@ -54,7 +54,7 @@ func (r NewRule) Targets(policies []*types.Policy) (targets []Target) {
 }
 
 // TargetUnder returns the target for a pod, given the NetworkPolicies that isolate it in the rule's direction.
-func (r NewRule) TargetUnder(isolating []*types.Policy) Target {
+func (r RuleToPlace) TargetUnder(isolating []*types.Policy) Target {
 	if !r.IsPlain || r.IsAdmitted || len(isolating) == 0 {
 		return Target{rule: r}
 	}
@@ -69,7 +69,7 @@ func (r NewRule) TargetUnder(isolating []*types.Policy) Target {
 }
 
 // Isolating returns the NetworkPolicies that isolate a pod of the rule in its direction.
-func (r NewRule) Isolating(policies []*types.Policy) (found []*types.Policy) {
+func (r RuleToPlace) Isolating(policies []*types.Policy) (found []*types.Policy) {
 	for _, p := range policies {
 		if otherengine.IsNetworkPolicy(p.Resource) && p.Isolates(r.Direction) && slices.ContainsFunc(r.Pods, p.Selects) {
 			found = append(found, p)
@@ -87,7 +87,7 @@ func PolicyNames(policies []*types.Policy) (names []types.Resource) {
 }
 
 // lacking returns the requirements of a NetworkPolicy's own selector that the rule's subject does not imply.
-func (r NewRule) lacking(wanted labels.Selector) labels.Selector {
+func (r RuleToPlace) lacking(wanted labels.Selector) labels.Selector {
 	return labels.NewSelector(slices.DeleteFunc(wanted.Requirements(), func(one labels.Requirement) bool {
 		isImplicit := one.Key == labels.KeyPodNamespace || one.Key == labels.KeyCluster
 		return isImplicit || clauses.Implies(r.Subject, labels.NewSelector(one))

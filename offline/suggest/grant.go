@@ -48,7 +48,7 @@ func (g Grant) Policy() (Result, error) {
 	var rules [2][]rule
 	rules[g.Direction] = []rule{g.rule()}
 
-	placed := proposal.NewRule{Direction: g.Direction, IsPlain: !g.Peers.BlocksHoldPods && !m.needsCilium(rules[g.Direction])}
+	placed := proposal.RuleToPlace{Direction: g.Direction, IsPlain: !g.Peers.BlocksHoldPods && !m.needsCilium(rules[g.Direction])}
 	if placed.Subject, err = m.subjectOf(s); err != nil {
 		return Result{}, err
 	}

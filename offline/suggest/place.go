@@ -138,8 +138,8 @@ func (m *maker) targetsOf(part subject, dir types.Direction) ([]proposal.Target,
 }
 
 // placementOf describes the rules for the flows of a subject in one direction.
-func (m *maker) placementOf(s subject, dir types.Direction) (r proposal.NewRule, err error) {
-	r = proposal.NewRule{Direction: dir, IsPlain: m.isPlain(s, dir)}
+func (m *maker) placementOf(s subject, dir types.Direction) (r proposal.RuleToPlace, err error) {
+	r = proposal.RuleToPlace{Direction: dir, IsPlain: m.isPlain(s, dir)}
 	for _, p := range s.workload.pods {
 		r.Pods = append(r.Pods, p.identity)
 	}

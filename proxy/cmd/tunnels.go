@@ -32,7 +32,7 @@ func (p *proxy) moveTunnels() {
 }
 
 // moveTunnel returns an error only if no other tunnel could move either.
-func (p *proxy) moveTunnel(t stream.OpenTunnel) error {
+func (p *proxy) moveTunnel(t stream.ListedTunnel) error {
 	c, err := p.call(wire.Message{Tunnel: true}, forwardTimeout)
 	if err != nil {
 		return err

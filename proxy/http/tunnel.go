@@ -44,7 +44,7 @@ func (c *conn) openTunnel(e *exchange) *stream.Tunnel {
 	}
 
 	c.tunnel.Store(t)
-	remove := c.server.config.Tunnels.Add(stream.OpenTunnel{Tunnel: t, Flow: c.flow.Tuple, Parser: types.ParserHTTP})
+	remove := c.server.config.Tunnels.Add(stream.ListedTunnel{Tunnel: t, Flow: c.flow.Tuple, Parser: types.ParserHTTP})
 	context.AfterFunc(c.ctx, remove)
 	return t
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/weirnet/weir/proxy/socket"
 )
 
-// OpenTunnel is a tunnel of this process.
-type OpenTunnel struct {
+// ListedTunnel is a tunnel of this process.
+type ListedTunnel struct {
 	*Tunnel
 	Flow   guard.Tuple
 	Parser types.Parser
@@ -26,11 +26,11 @@ type OpenTunnel struct {
 // Tunnels lists the open tunnels. It is safe for concurrent use, and nil lists nothing.
 type Tunnels struct {
 	mu   sync.Mutex
-	open map[OpenTunnel]bool
+	open map[ListedTunnel]bool
 }
 
 // Add lists a tunnel until remove is called.
-func (r *Tunnels) Add(t OpenTunnel) (remove func()) {
+func (r *Tunnels) Add(t ListedTunnel) (remove func()) {
 	if r == nil {
 		return func() {}
 	}
@@ -38,7 +38,7 @@ func (r *Tunnels) Add(t OpenTunnel) (remove func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.open == nil {
-		r.open = map[OpenTunnel]bool{}
+		r.open = map[ListedTunnel]bool{}
 	}
 	r.open[t] = true
 
@@ -50,7 +50,7 @@ func (r *Tunnels) Add(t OpenTunnel) (remove func()) {
 }
 
 // All returns the open tunnels.
-func (r *Tunnels) All() []OpenTunnel {
+func (r *Tunnels) All() []ListedTunnel {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Collect(maps.Keys(r.open))
@@ -65,7 +65,7 @@ type TunnelDescription struct {
 }
 
 // Send moves the tunnel to the process that calls ReceiveTunnel. After an error the tunnel goes on here. c needs a deadline.
-func (t OpenTunnel) Send(c *net.UnixConn) error {
+func (t ListedTunnel) Send(c *net.UnixConn) error {
 	return t.Move(func(sockets [2]*net.TCPConn, unsent [2][]byte) error {
 		state, err := json.Marshal(t.State())
 		if err != nil {

@@ -29,9 +29,9 @@ func pair[C net.Conn](t *testing.T, network, address string) (dialled, accepted 
 }
 
 func TestOnlyOneProcessGoesOnAndNoByteIsLost(t *testing.T) {
-	var current OpenTunnel
+	var current ListedTunnel
 	run := func(ends [2]*Conn) {
-		current = OpenTunnel{Tunnel: &Tunnel{Ends: ends, State: func() any { return nil }, Close: func() { ends[0].Close(); ends[1].Close() }}}
+		current = ListedTunnel{Tunnel: &Tunnel{Ends: ends, State: func() any { return nil }, Close: func() { ends[0].Close(); ends[1].Close() }}}
 		go current.Run(Client)
 		go current.Run(Server)
 	}

@@ -71,7 +71,7 @@ func (s Server) relay(ends [2]*stream.Conn, j *judge, done func()) {
 		Allowed: func(from int) bool { return j.stillAllows(from == stream.Client) },
 		State:   func() any { return tunnelState{j.hello, j.matched} },
 	}
-	remove := s.Tunnels.Add(stream.OpenTunnel{Tunnel: t, Flow: j.flow.Tuple, Parser: types.ParserTLS})
+	remove := s.Tunnels.Add(stream.ListedTunnel{Tunnel: t, Flow: j.flow.Tuple, Parser: types.ParserTLS})
 	t.Close = sync.OnceFunc(func() {
 		ends[stream.Client].Close()
 		ends[stream.Server].Close()

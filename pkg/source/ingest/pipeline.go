@@ -173,7 +173,9 @@ func (p *Pipeline) Observe(pods Endpoints) { p.pods = pods }
 // Open takes what the last agent had in force, and reads the stored objects of the API server. Nothing is put in
 // force before the first Commit. retry asks for another Commit, and may be called from any goroutine.
 func (p *Pipeline) Open(stored Stored, retry func()) {
-	p.disk, p.dirs, p.folders, p.retry = stored.Store, stored.Folders, *stored.Batch, retry
+	p.disk, p.dirs = stored.Store, stored.Folders
+	p.folders = *stored.Batch
+	p.retry = retry
 	p.opened = p.Now()
 	p.workloads = newWorkloads(p.Tables, p.Options)
 	p.policies = newPolicies(p.Config)
