@@ -110,7 +110,7 @@ func mendingCommands(recorded recording.Outcome, q *enforcementFlags) (commands 
 	clients := slices.Sorted(maps.Keys(choices))
 	for _, client := range clients[:min(len(clients), maxMendingCommands)] {
 		commands = append(commands, fmt.Sprintf("weir policy suggest --live --configured --for %s --to %s %s",
-			client, strings.Join(choices[client], ","), fileFlags(q.files, recorded.PolicyFiles)))
+			client, strings.Join(slices.Sorted(slices.Values(choices[client])), ","), fileFlags(q.files, recorded.PolicyFiles)))
 	}
 	return commands
 }
