@@ -17,7 +17,7 @@ import (
 // The namespace has only loopback, so the site must work without the internet.
 func TestTheSiteInChromium(t *testing.T) {
 	const browser = "chromium-headless-shell"
-	env := testutils.Kernel(t, testutils.Tool(browser), testutils.Tool("node"), testutils.Tool("mkdocs"), testutils.File(top+"/pkg/ui/node_modules/playwright-core"))
+	env := testutils.Kernel(t, testutils.Tool(browser), testutils.Tool("node"), testutils.Tool("mkdocs"), testutils.File(top+"/cli/ui/node_modules/playwright-core"))
 	path, err := exec.LookPath(browser)
 	require.NoError(t, err)
 	out, err := exec.CommandContext(t.Context(), top+"/install/site.sh").CombinedOutput()

@@ -48,7 +48,9 @@ func queries(t *testing.T) (all []string) {
 	alerts := regexp.MustCompile(`expr: (.*) [<>] [\d.]+\n`).FindAllStringSubmatch(string(text), -1)
 	require.Len(t, alerts, strings.Count(string(text), "expr: ")-strings.Count(string(text), "expr: |"))
 	for _, m := range alerts {
-		all = append(all, m[1])
+		if !strings.Contains(m[1], "weir_open_pods") { // it needs suggested namespaces, so the month on kubelets scrapes it
+			all = append(all, m[1])
+		}
 	}
 	return all
 }

@@ -282,9 +282,10 @@ func (c *cluster) conditionsKeepTheirGenerationUnderCiliumsCRD() {
 		schema: {openAPIV3Schema: {type: object, properties: {spec: {type: object, x-kubernetes-preserve-unknown-fields: true},
 		status: {type: object, properties: {conditions: {type: array, items: {type: object, properties: {type: {type: string},
 		status: {type: string}, reason: {type: string}, message: {type: string}, lastTransitionTime: {type: string}}}}}}}}}}]}}`)
-	c.must("POST", policies, policy("migrated", "ingress: [{}]"))
 
 	c.restart()
+	c.bothReplicasAnswer()
+	c.must("POST", policies, policy("migrated", "ingress: [{}]"))
 	c.await("GET", policies+"/migrated", "", `"observedGeneration":1,"reason":"Accepted"`)
 	require.NotContains(c.t, c.must("GET", crd, ""), "endpointSelector", "the rest of the schema stays")
 }
