@@ -86,6 +86,9 @@ func New(o Options) (*Client, error) {
 		AuthInfo: clientcmdapi.AuthInfo{Token: o.Token, Impersonate: o.As, ImpersonateGroups: o.AsGroups},
 	}, rules).ClientConfig()
 	if err == nil {
+		err = rest.LoadTLSFiles(c.config) // else each transport would watch the files until the program ends
+	}
+	if err == nil {
 		if o.Dial != nil {
 			c.config.Dial = o.Dial
 			c.config.Proxy = http.ProxyURL(nil)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"runtime"
 	"testing"
 	"time"
 
@@ -23,7 +22,6 @@ func check(run func() int, patience time.Duration, out io.Writer) int {
 		return code // a failed test may not have cleaned up
 	}
 	for end := time.Now().Add(patience); ; {
-		runtime.GC() // client-go ends the goroutines of a transport when that is collected
 		err := goleak.Find(before, goleak.IgnoreAnyFunction("os/signal.loop")) // it tries for half a second
 		if err == nil {
 			return 0
