@@ -9,8 +9,10 @@ import (
 	"net/netip"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -210,13 +212,15 @@ func (c cluster) collector(before func(*http.Request) error) *collector {
 	client, err := k8s.ClientFor(config)
 	require.NoError(c, err)
 	g := &collector{now: time.Now()}
-	g.Collector = gc.Collector{Client: client, After: time.Minute, Now: func() time.Time { return g.now },
-		Deleted: func(kind, name string) { g.deleted = append(g.deleted, kind+" "+name) }}
+	var group sync.WaitGroup
+	c.Cleanup(group.Wait)
+	g.Collector = gc.New(c.Context(), &group, gc.Config{Client: client, Caches: client.Caches(c.Context(), &group), After: time.Minute,
+		Now: func() time.Time { return g.now }, Deleted: func(kind, name string) { g.deleted = append(g.deleted, kind+" "+name) }})
 	return g
 }
 
 type collector struct {
-	gc.Collector
+	*gc.Collector
 	now     time.Time
 	deleted []string
 }
@@ -226,8 +230,14 @@ func (g *collector) passes(c cluster, pauses ...time.Duration) []string {
 	g.deleted = nil
 	for _, pause := range pauses {
 		g.now = g.now.Add(pause * g.After)
+		for _, cache := range []interface{ CatchUp(context.Context) error }{ // the time for the watches is simulated too
+			g.Caches.Claims, g.Caches.Identities, g.Caches.Agents, g.Caches.Slices, g.Caches.Nodes, g.Caches.Pods(),
+		} {
+			require.NoError(c, cache.CatchUp(c.Context()))
+		}
 		require.NoError(c, g.Sync(c.Context()))
 	}
+	slices.Sort(g.deleted)
 	return g.deleted
 }
 
@@ -246,10 +256,10 @@ func (h hook) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func (c cluster) collection() {
-	var before func(*http.Request) error
-	g := c.collector(func(r *http.Request) error { return before(r) })
+	var before atomic.Value
 	pass := func(*http.Request) error { return nil }
-	before = pass
+	before.Store(pass)
+	g := c.collector(func(r *http.Request) error { return before.Load().(func(*http.Request) error)(r) })
 	n1, n3 := storetest.Start(c.T, c.store("n1")), storetest.Start(c.T, c.store("n3"))
 	kept, stale := storetest.Endpoint("n1", 1, "kept", n1.Number(c.T, storetest.Set("kept"), 500)), storetest.Endpoint("n1", 2, "kept", 500)
 	unused := "WeirIdentity i-" + store.SetName(storetest.Set("unused"))
@@ -259,15 +269,15 @@ func (c cluster) collection() {
 	require.Empty(c, g.passes(c, 0, 2), "T15: no Pods, so no entry goes")
 	kept.UID = c.pod("n1", "kept", "kept")
 	n1.Tell(c.T, kept, stale)
-	before = func(r *http.Request) error {
+	before.Store(func(r *http.Request) error {
 		if strings.HasSuffix(r.URL.Path, "slices") {
 			return errors.New("no list")
 		}
 		return nil
-	}
+	})
 	g.now = g.now.Add(time.Hour)
 	require.ErrorContains(c, g.Sync(c.Context()), "no list")
-	before = pass
+	before.Store(pass)
 	require.Empty(c, g.passes(c, 99), "T15: the periods begin again after a failure")
 	require.Equal(c, []string{"endpoint " + stale.Pod}, g.passes(c, 2))
 	require.Equal(c, []string{unused}, g.passes(c, 1))
@@ -284,23 +294,23 @@ func (c cluster) collection() {
 		require.Empty(c, g.passes(c, 1), "T16: the Node is back")
 	}
 	c.must("DELETE", nodes+"/n2", "")
-	before = func(r *http.Request) error {
+	before.Store(func(r *http.Request) error {
 		if r.Method == http.MethodDelete {
 			c.must("DELETE", own+"weirnodes/n2", "")
 			c.mustCreate("WeirNode", "n2", "spec: {pool: default}")
 			c.must("POST", nodes, "metadata: {name: n2}")
 		}
 		return nil
-	}
+	})
 	require.Empty(c, g.passes(c, 0, 1, 1, 1, 1), "T16: a late deletion takes neither the new WeirNode nor its claims")
 	c.must("GET", nodes+"/n2", "")
-	before = pass
+	before.Store(pass)
 
 	moved := storetest.Endpoint("n3", 3, "kept", 500)
 	moved.UID = kept.UID
 	n3.Tell(c.T, moved)
 	c.must("DELETE", nodes+"/n3", "")
-	require.Equal(c, []string{"WeirNode n3", "WeirEndpointSlice n3-0"}, g.passes(c, 0, 1))
+	require.Equal(c, []string{"WeirEndpointSlice n3-0", "WeirNode n3"}, g.passes(c, 0, 1))
 	require.Equal(c, []string{"WeirClaim podcidr-10.1.2.0-25", "WeirClaim podcidr-fd00-0001-0000-0002-0000-0000-0000-0000-64"}, g.passes(c, 0, 1, 0, 1))
 }
 

@@ -79,7 +79,8 @@ func (o *operator) controllers(ctx context.Context, client *k8s.Client) {
 		return
 	}
 	group.Go(func() { o.importPeers(ctx, client) })
-	nodes := client.Own().Nodes.Cache(ctx, &group)
+	caches := client.Caches(ctx, &group)
+	nodes := caches.Agents
 	allocator := ipam.New(ctx, &group, client, nodes)
 	run("ipam", glance, func(ctx context.Context) error {
 		all, _ := nodes.All() // Sync returns the error
@@ -91,7 +92,7 @@ func (o *operator) controllers(ctx context.Context, client *k8s.Client) {
 		enforced.AuditExcept(o.enforced)
 	}
 	run("enforced", glance, o.knowingLabels(enforced.Sync))
-	run("gc", o.gcAfter/5, (&gc.Collector{Client: client, After: o.gcAfter, Now: time.Now, Deleted: func(kind, name string) {
+	run("gc", o.gcAfter/5, gc.New(ctx, &group, gc.Config{Client: client, Caches: caches, After: o.gcAfter, Now: time.Now, Deleted: func(kind, name string) {
 		o.log.Info("deleted", "kind", kind, "name", name)
 		o.metrics.deleted.WithLabelValues(kind).Inc()
 	}}).Sync)

@@ -1,18 +1,19 @@
 package gc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
+	"strings"
+	"sync"
 	"time"
-
-	corev1 "k8s.io/api/core/v1"
 
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
 )
 
-// Periods, as multiples of Collector.After.
+// Periods, as multiples of Config.After.
 const (
 	identityPeriod = 3
 	numberPeriod   = 6 // before the claim of a number is marked, and again before it goes
@@ -20,66 +21,146 @@ const (
 
 const mostWrites = 2500 // of one pass
 
-// Collector is the controller. All fields are required.
-type Collector struct {
+// Config of a Collector. All fields are required.
+type Config struct {
 	Client  *k8s.Client
+	Caches  k8s.Caches
 	After   time.Duration           // how long a Node or a Pod must have been gone
 	Now     func() time.Time        // monotonic
 	Deleted func(kind, name string) // is told of each deletion
+}
 
-	since map[string]time.Time // from when on something was found unneeded
+// Collector is the controller.
+type Collector struct {
+	Config
+	peers peerWatch
+	since map[key]time.Time // from when on something was found unneeded
+}
+
+// key names an object by its UID, or with a part one version or entry of it.
+type key struct{ uid, part string }
+
+// New returns a collector. If it needs a further cache, that runs in the group until ctx ends.
+func New(ctx context.Context, group *sync.WaitGroup, config Config) *Collector {
+	return &Collector{Config: config, peers: newPeerWatch(ctx, group, config.Client)}
+}
+
+// cache is any k8s.Cache.
+type cache interface {
+	Listed() bool
+	Err() error
+	Unwatched() error
+	CatchUp(context.Context) error
 }
 
 // pass is one look at the cluster.
 type pass struct {
 	*Collector
-	before map[string]time.Time
+	own    k8s.Own
+	before map[key]time.Time
 	begun  time.Time
 	writes int
 	errs   []error
+	unread error // of a list that has failed during the pass
+
+	deletedSlices set // by UID
+}
+
+// write is a request that is due.
+type write func(context.Context)
+
+// step collects one sort of things.
+type step struct {
+	find     func() []write
+	evidence []cache // the caches that say whether these things are needed
 }
 
 // Sync makes one pass.
 func (c *Collector) Sync(ctx context.Context) error {
-	p, own := &pass{Collector: c, before: c.since, begun: c.Now()}, c.Client.Own()
-	c.since = map[string]time.Time{}
-	// Each kind is listed before the kinds that say whether its objects are needed.
-	claims, errClaims := own.Claims.List(ctx)
-	identities, errIdentities := own.Identities.List(ctx)
-	agents, errAgents := own.Nodes.List(ctx)
-	lists, errSlices := own.Slices.List(ctx)
-	nodes, errNodes := p.present(ctx, "/api/v1/nodes", len(agents)+len(lists) > 0)
-	pods, errPods := p.present(ctx, "/api/v1/pods", len(lists) > 0)
-	peers, errPeers := p.peers(ctx, slices.ContainsFunc(lists, func(s v1alpha1.WeirEndpointSlice) bool { return peerOf(s) != "" }))
-	if err := errors.Join(errClaims, errIdentities, errAgents, errSlices, errNodes, errPods); err != nil {
+	p := &pass{Collector: c, own: c.Client.Own(), before: c.since, deletedSlices: set{}}
+	c.since = map[key]time.Time{}
+
+	caches := c.Caches
+	if err := p.await(ctx, caches.Claims, caches.Identities, caches.Agents, caches.Slices, caches.Nodes); err != nil {
 		return err
 	}
-	numbers, used := set{}, set{}
-	for _, s := range lists {
-		for _, e := range s.Spec.Endpoints {
-			numbers[v1alpha1.NumberClaim(e.Identity)] = true
-			used[v1alpha1.NumberClaim(e.Identity)+"/i-"+e.Set] = true // a forged identity may have the number of another
+
+	// No step deletes what an earlier one reads, so a period does not depend on the speed of a watch.
+	steps := []step{
+		{p.numberClaims, []cache{caches.Identities, caches.Slices}},
+		{p.prefixClaims, []cache{caches.Agents}},
+		{p.identities, []cache{caches.Slices}},
+		{p.agents, []cache{caches.Nodes}},
+		{p.slicesOfNodes, []cache{caches.Nodes}},
+	}
+	if len(objects(p, caches.Slices)) > 0 {
+		if err := p.await(ctx, caches.Pods()); err != nil {
+			return err
+		}
+		steps = append(steps, step{p.entries, []cache{caches.Pods()}})
+	}
+
+	p.begun = c.Now()
+	for _, s := range steps {
+		err := p.take(ctx, s)
+		if err == nil {
+			continue
+		}
+
+		// A pass that has only run out of time says nothing against the periods.
+		c.since = nil
+		if ctx.Err() != nil {
+			c.since = p.before
+		}
+		return errors.Join(append(p.errs, err)...)
+	}
+	errCopies := p.collectCopies(ctx)
+	return errors.Join(append(p.errs, errCopies)...)
+}
+
+// await waits for the first lists, and fails if a last list has failed.
+func (p *pass) await(ctx context.Context, caches ...cache) error {
+	var errs []error
+	for _, c := range caches {
+		err := c.Err()
+		if !c.Listed() {
+			err = c.CatchUp(ctx)
+		}
+		errs = append(errs, err)
+		p.errs = append(p.errs, c.Unwatched())
+	}
+	return errors.Join(errs...)
+}
+
+// take makes the writes of a step that are still due after its evidence has caught up. An object that is due is
+// older than that evidence, because an earlier pass has seen it. It fails if the evidence cannot be read.
+func (p *pass) take(ctx context.Context, s step) error {
+	if len(s.find()) == 0 || p.writes == mostWrites {
+		return p.unread
+	}
+	for _, c := range s.evidence {
+		if err := c.CatchUp(ctx); err != nil {
+			return err
 		}
 	}
-	for _, id := range identities {
-		if p.due(string(id.UID), used.lacks(v1alpha1.NumberClaim(id.Spec.Number)+"/"+id.Name), identityPeriod) {
-			p.deleted("WeirIdentity", id.Name, own.Identities.Delete(ctx, id))
-		}
+
+	writes := s.find()
+	if p.unread != nil {
+		return p.unread
 	}
-	for _, n := range agents {
-		if p.due(string(n.UID), nodes.lacks(n.Name), 1) {
-			p.deleted("WeirNode", n.Name, own.Nodes.Delete(ctx, n))
-		}
+
+	for _, w := range writes[:min(len(writes), mostWrites-p.writes)] {
+		p.writes++
+		w(ctx)
 	}
-	for _, s := range lists {
-		if peer := peerOf(s); peer == "" {
-			p.slice(ctx, s, nodes, pods)
-		} else if p.due(string(s.UID), errPeers == nil && !peers[peer], 1) {
-			p.deleted("WeirEndpointSlice", s.Name, own.Slices.Delete(ctx, s))
-		}
-	}
-	p.claims(ctx, claims, identities, agents, numbers)
-	return errors.Join(append(p.errs, errPeers)...)
+	return nil
+}
+
+// objects returns those of a cache. If its last list has failed, the pass may write no more.
+func objects[T any](p *pass, c *k8s.Cache[T]) []*T {
+	all, err := c.Shared()
+	p.unread = cmp.Or(p.unread, err)
+	return all
 }
 
 type set map[string]bool
@@ -87,40 +168,19 @@ type set map[string]bool
 // lacks is false for an empty set, which may come from a server that has lost its objects.
 func (s set) lacks(key string) bool { return len(s) > 0 && !s[key] }
 
-// present returns the names of Nodes, or the UIDs of Pods.
-func (p *pass) present(ctx context.Context, path string, needed bool) (set, error) {
-	if !needed {
-		return nil, nil
-	}
-	all, err := k8s.Metadata(p.Client, path).List(ctx)
-	keys := set{}
-	for _, o := range all {
-		if o.Namespace == "" {
-			keys[o.Name] = true
-			continue
-		}
-		keys[string(o.UID)] = true
-		if static := o.Annotations[corev1.MirrorPodAnnotationKey]; static != "" { // the UID that CNI gets
-			keys[static] = true
-		}
-	}
-	return keys, err
-}
-
 // due notes whether something is unneeded, and reports whether it has been so for its period.
-func (p *pass) due(key string, unneeded bool, period time.Duration) bool {
+func (p *pass) due(k key, unneeded bool, period time.Duration) bool {
 	if !unneeded {
+		delete(p.before, k)
+		delete(p.since, k)
 		return false
 	}
-	since, known := p.before[key]
+	since, known := p.before[k]
 	if !known {
 		since = p.Now()
 	}
-	if p.since[key] = since; p.begun.Sub(since) < period*p.After || p.writes == mostWrites {
-		return false
-	}
-	p.writes++
-	return true
+	p.since[k] = since
+	return p.begun.Sub(since) >= period*p.After
 }
 
 func (p *pass) deleted(kind, name string, err error) {
@@ -130,52 +190,152 @@ func (p *pass) deleted(kind, name string, err error) {
 	p.errs = append(p.errs, k8s.IgnoreRace(err))
 }
 
-func (p *pass) slice(ctx context.Context, s v1alpha1.WeirEndpointSlice, nodes, pods set) {
-	lists := p.Client.Own().Slices
-	if p.due(string(s.UID), nodes.lacks(s.Spec.Node), 1) {
-		p.deleted("WeirEndpointSlice", s.Name, lists.Delete(ctx, s))
-		return
+func (p *pass) identities() (writes []write) {
+	type meaning struct {
+		number uint32 // a forged identity may have the number of another
+		set    string
 	}
-	var gone []string
-	s.Spec.Endpoints = slices.DeleteFunc(s.Spec.Endpoints, func(e v1alpha1.Endpoint) bool {
-		due := p.due(string(s.UID)+e.UID, e.UID != "" && pods.lacks(e.UID), 1)
-		if due {
-			gone = append(gone, e.Pod)
+	used := map[meaning]bool{}
+	for _, s := range objects(p, p.Caches.Slices) {
+		for _, e := range s.Spec.Endpoints {
+			used[meaning{e.Identity, e.Set}] = true
 		}
-		return due
-	})
-	if len(gone) > 0 {
-		_, err := lists.Update(ctx, s)
-		for _, pod := range gone {
-			p.deleted("endpoint", pod, err)
+	}
+
+	for _, id := range objects(p, p.Caches.Identities) {
+		hash, isNamedBySet := strings.CutPrefix(id.Name, "i-")
+		isUsed := isNamedBySet && used[meaning{id.Spec.Number, hash}]
+		if p.due(key{uid: string(id.UID)}, len(used) > 0 && !isUsed, identityPeriod) {
+			writes = append(writes, func(ctx context.Context) { p.deleted("WeirIdentity", id.Name, p.own.Identities.Delete(ctx, *id)) })
+		}
+	}
+	return writes
+}
+
+func (p *pass) nodeNames() set {
+	names := set{}
+	for _, n := range objects(p, p.Caches.Nodes) {
+		names[n.Name] = true
+	}
+	return names
+}
+
+func (p *pass) agents() (writes []write) {
+	nodes := p.nodeNames()
+	for _, n := range objects(p, p.Caches.Agents) {
+		if p.due(key{uid: string(n.UID)}, nodes.lacks(n.Name), 1) {
+			writes = append(writes, func(ctx context.Context) { p.deleted("WeirNode", n.Name, p.own.Nodes.Delete(ctx, *n)) })
+		}
+	}
+	return writes
+}
+
+func (p *pass) slicesOfNodes() (writes []write) {
+	nodes := p.nodeNames()
+	for _, s := range objects(p, p.Caches.Slices) {
+		if peerOf(s) == "" && p.due(key{uid: string(s.UID)}, nodes.lacks(s.Spec.Node), 1) {
+			writes = append(writes, p.deleteSlice(s))
+		}
+	}
+	return writes
+}
+
+func (p *pass) deleteSlice(s *v1alpha1.WeirEndpointSlice) write {
+	return func(ctx context.Context) {
+		p.deletedSlices[string(s.UID)] = true
+		p.deleted("WeirEndpointSlice", s.Name, p.own.Slices.Delete(ctx, *s))
+	}
+}
+
+func (p *pass) entries() (writes []write) {
+	all := objects(p, p.Caches.Pods())
+	pods := make(set, len(all))
+	for _, pod := range all {
+		pods[pod.UID] = true
+	}
+
+	for _, s := range objects(p, p.Caches.Slices) {
+		if peerOf(s) != "" || p.deletedSlices[string(s.UID)] {
+			continue
+		}
+		var gone []v1alpha1.Endpoint
+		for _, e := range s.Spec.Endpoints {
+			if e.UID != "" && p.due(key{string(s.UID), e.UID}, pods.lacks(e.UID), 1) {
+				gone = append(gone, e)
+			}
+		}
+		if len(gone) > 0 {
+			writes = append(writes, p.deleteEntries(*s, gone))
+		}
+	}
+	return writes
+}
+
+func (p *pass) deleteEntries(s v1alpha1.WeirEndpointSlice, gone []v1alpha1.Endpoint) write {
+	return func(ctx context.Context) {
+		s.Spec.Endpoints = slices.DeleteFunc(slices.Clone(s.Spec.Endpoints), func(e v1alpha1.Endpoint) bool {
+			return slices.ContainsFunc(gone, func(g v1alpha1.Endpoint) bool { return g.UID == e.UID })
+		})
+		_, err := p.own.Slices.Update(ctx, s)
+		for _, e := range gone {
+			p.deleted("endpoint", e.Pod, err)
 		}
 	}
 }
 
-func (p *pass) claims(ctx context.Context, claims []v1alpha1.WeirClaim, identities []v1alpha1.WeirIdentity, agents []v1alpha1.WeirNode, published set) {
-	numbers, prefixes, waiting := set{}, set{}, set{}
+func (p *pass) numberClaims() []write {
+	identities := objects(p, p.Caches.Identities)
+	numbers := map[uint32]bool{}
 	for _, id := range identities {
-		numbers[v1alpha1.NumberClaim(id.Spec.Number)] = true
+		numbers[id.Spec.Number] = true
 	}
+	for _, s := range objects(p, p.Caches.Slices) {
+		for _, e := range s.Spec.Endpoints {
+			numbers[e.Identity] = true
+		}
+	}
+	used := set{}
+	for number := range numbers {
+		used[v1alpha1.NumberClaim(number)] = true
+	}
+
+	return p.claims(false, numberPeriod, func(c *v1alpha1.WeirClaim) bool { return len(identities) > 0 && !used[c.Name] })
+}
+
+func (p *pass) prefixClaims() []write {
+	agents := objects(p, p.Caches.Agents)
+	prefixes, waiting := set{}, set{}
 	for _, n := range agents {
 		waiting[n.Name] = n.Spec.Pool != "" && len(n.Status.PodCIDRs) == 0
 		for _, prefix := range v1alpha1.Prefixes(n.Status.PodCIDRs) {
 			prefixes[v1alpha1.PrefixClaim(prefix)] = true
 		}
 	}
-	resource := p.Client.Own().Claims
-	for _, c := range claims {
-		key, unneeded, period := string(c.UID)+c.ResourceVersion, numbers.lacks(c.Name) && !published[c.Name], time.Duration(numberPeriod)
-		if _, ok := c.Prefix(); ok {
-			unneeded, period = len(agents) > 0 && !prefixes[c.Name] && !waiting[c.Spec.Holder], 1
+
+	return p.claims(true, 1, func(c *v1alpha1.WeirClaim) bool {
+		return len(agents) > 0 && !prefixes[c.Name] && !waiting[c.Spec.Holder]
+	})
+}
+
+// claims returns the writes for the claims of prefixes, or for all others.
+func (p *pass) claims(ofPrefixes bool, period time.Duration, isUnneeded func(*v1alpha1.WeirClaim) bool) (writes []write) {
+	for _, c := range objects(p, p.Caches.Claims) {
+		if _, isPrefix := c.Prefix(); isPrefix != ofPrefixes {
+			continue
 		}
-		switch due := p.due(key, unneeded, period); {
+
+		unneeded := isUnneeded(c)
+		switch due := p.due(key{string(c.UID), c.ResourceVersion}, unneeded, period); {
 		case due && c.Expiring:
-			p.deleted("WeirClaim", c.Name, resource.Delete(ctx, c))
-		case due || c.Expiring && !unneeded:
-			c.Expiring = due
-			_, err := resource.Update(ctx, c)
-			p.errs = append(p.errs, k8s.IgnoreRace(err))
+			writes = append(writes, func(ctx context.Context) { p.deleted("WeirClaim", c.Name, p.own.Claims.Delete(ctx, *c)) })
+		case due || (c.Expiring && !unneeded):
+			writes = append(writes, func(ctx context.Context) {
+				marked := *c
+				marked.Expiring = due
+				_, err := p.own.Claims.Update(ctx, marked)
+				p.errs = append(p.errs, k8s.IgnoreRace(err))
+			})
 		}
 	}
+	return writes
 }

@@ -31,7 +31,7 @@ func (r Resource[T]) Follow(ctx context.Context, replace func([]T), take func(v 
 
 // Ping asks the server for a list without objects.
 func (r Resource[T]) Ping(ctx context.Context) error {
-	_, err := r.c.list(ctx, r.path, "none", func([]byte) error { return nil })
+	_, err := r.currentVersion(ctx)
 	return err
 }
 

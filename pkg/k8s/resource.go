@@ -23,6 +23,9 @@ type Resource[T any] struct {
 	c    *Client
 	path string
 	kind string // of an own kind
+
+	workload  *kind  // if it is set, lists and watches use protobuf, and T is the kind's own type
+	probePath string // for currentVersion; empty: path
 }
 
 // At returns the resource at a path such as /api/v1/nodes.
@@ -56,11 +59,11 @@ const ownPath = "/apis/" + v1alpha1.Group + "/" + v1alpha1.Version + "/"
 // Own returns the resources of Weir's own kinds.
 func (c *Client) Own() Own {
 	return Own{
-		Resource[v1alpha1.WeirIdentity]{c, ownPath + "weiridentities", "WeirIdentity"},
-		Resource[v1alpha1.WeirClaim]{c, ownPath + "weirclaims", "WeirClaim"},
-		Resource[v1alpha1.WeirEndpointSlice]{c, ownPath + "weirendpointslices", "WeirEndpointSlice"},
-		Resource[v1alpha1.WeirNode]{c, ownPath + "weirnodes", "WeirNode"},
-		Resource[v1alpha1.WeirPool]{c, ownPath + "weirpools", "WeirPool"},
+		Resource[v1alpha1.WeirIdentity]{c: c, path: ownPath + "weiridentities", kind: "WeirIdentity"},
+		Resource[v1alpha1.WeirClaim]{c: c, path: ownPath + "weirclaims", kind: "WeirClaim"},
+		Resource[v1alpha1.WeirEndpointSlice]{c: c, path: ownPath + "weirendpointslices", kind: "WeirEndpointSlice"},
+		Resource[v1alpha1.WeirNode]{c: c, path: ownPath + "weirnodes", kind: "WeirNode"},
+		Resource[v1alpha1.WeirPool]{c: c, path: ownPath + "weirpools", kind: "WeirPool"},
 	}
 }
 
@@ -90,15 +93,29 @@ func (r Resource[T]) List(ctx context.Context) ([]T, error) {
 }
 
 func (r Resource[T]) list(ctx context.Context) (all []T, version string, err error) {
-	version, err = r.c.list(ctx, r.path, "", func(object []byte) error {
-		v, err := decode[T](object)
-		all = append(all, v)
-		return err
-	})
-	if err != nil {
-		return nil, "", fmt.Errorf("list %s: %w", r.path, err)
+	if version, err = r.each(ctx, func(v *T) { all = append(all, *v) }); err != nil {
+		return nil, "", err
 	}
 	return all, version, nil
+}
+
+// each calls take for all objects of a list, as they arrive. It returns the list's resource version.
+func (r Resource[T]) each(ctx context.Context, take func(*T)) (version string, err error) {
+	if r.workload != nil {
+		version, err = r.eachProtobuf(ctx, take)
+	} else {
+		version, err = r.c.list(ctx, r.path, "", func(object []byte) error {
+			v, err := decode[T](object)
+			if err == nil {
+				take(&v)
+			}
+			return err
+		})
+	}
+	if err != nil {
+		return "", fmt.Errorf("list %s: %w", r.path, err)
+	}
+	return version, nil
 }
 
 // Create creates an object, and returns it as it was stored. It fills in apiVersion and kind of an own kind.

@@ -43,6 +43,8 @@ type server struct {
 	down    bool
 	stuck   map[string]string // watches send "nothing", or only "headers"
 
+	unwatchable bool // it forbids all watches
+
 	streams  bool     // it has streaming lists
 	requests []string // "list PATH", "stream PATH", "watch PATH" or "get PATH"
 }
@@ -84,6 +86,8 @@ func (s *server) RoundTrip(r *http.Request) (*http.Response, error) {
 		return answer(http.StatusOK, `{"versions":[`+s.versionsOf(path)+`]}`)
 	case !served:
 		return answer(http.StatusNotFound, "")
+	case query.Has("watch") && s.unwatchable:
+		return answer(http.StatusForbidden, "")
 	case query.Has("sendInitialEvents") && !s.streams:
 		return answer(http.StatusUnprocessableEntity, "")
 	case query.Has("watch"):
@@ -164,7 +168,7 @@ func eventText(path, event, object string) string {
 }
 
 func (s *server) object(name string) string {
-	return fmt.Sprintf(`{"metadata":{"name":%q,"resourceVersion":"%d"}}`, name, s.version)
+	return fmt.Sprintf(`{"metadata":{"name":%q,"uid":%[1]q,"resourceVersion":"%d"}}`, name, s.version)
 }
 
 // fixture is a mirror with its server.

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -316,7 +317,11 @@ func (p pair) labelSets(t *testing.T) {
 // collect runs the collector of east as if hours passed.
 func (p pair) collect(t *testing.T) (deleted []string) {
 	now := time.Now()
-	c := gc.Collector{Client: p.east.admin, After: time.Minute, Now: func() time.Time { return now }}
+	ctx, cancel := context.WithCancel(t.Context())
+	var group sync.WaitGroup
+	defer group.Wait()
+	defer cancel()
+	c := gc.New(ctx, &group, gc.Config{Client: p.east.admin, Caches: p.east.admin.Caches(ctx, &group), After: time.Minute, Now: func() time.Time { return now }})
 	c.Deleted = func(kind, _ string) { deleted = append(deleted, kind) }
 	for range 2 {
 		require.NoError(t, c.Sync(t.Context()))
