@@ -3,6 +3,7 @@ package cmd
 import (
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -57,6 +58,22 @@ func TestTheCheckBlamesTheChartThatOpensAPort(t *testing.T) {
 
 	require.True(t, s.allows(intruder, advicePG, 5432))
 	assert.Equal(t, []string{"open to all pods: data/pg (NetworkPolicy data/chart allows everybody on 5432/TCP at the ingress)"}, s.openLines())
+}
+
+func TestTheCheckNamesABlockThatCoversThePods(t *testing.T) {
+	s := newAdviceScene(t)
+	coarseScene(s)
+	write(t, "policies/pod.yaml", `{apiVersion: v1, kind: Pod, metadata: {namespace: data, name: pg-0, labels: {app: pg}},
+  spec: {containers: [{name: c, image: c}]}, status: {phase: Running, podIP: 10.244.1.7}}`)
+	policyFor := func(block string) string {
+		return strings.Replace(chartOfPG, "{ports:", "{from: [{ipBlock: {cidr: "+block+"}}], ports:", 1)
+	}
+
+	write(t, "policies/data/chart.yaml", policyFor("10.0.0.0/8"))
+	assert.Contains(t, strings.Join(s.openLines(), "\n"), "open to all pods: data/pg")
+
+	write(t, "policies/data/chart.yaml", policyFor("192.168.0.0/16"))
+	assert.NotContains(t, strings.Join(s.openLines(), "\n"), "open to all pods")
 }
 
 func TestTheCheckNamesAPodThatWasLeftOutAndHasLostItsPolicy(t *testing.T) {

@@ -1,6 +1,7 @@
 package staged
 
 import (
+	"net/netip"
 	"slices"
 
 	"github.com/weirnet/weir/offline/warnings"
@@ -59,12 +60,13 @@ func (q Check) forCoarseNamespaces(all warnings.List) (list warnings.List) {
 
 // widenedPolicies names the user's policies whose pods the policy of a namespace opens.
 func (q Check) widenedPolicies() (list warnings.List) {
+	addrs := q.addrsByNamespace()
 	for _, p := range q.Staged.Policies {
 		if p.Resource.Namespace != "" && !q.covers(p.Resource.Namespace) {
 			continue
 		}
 		for _, own := range pernamespace.Namespaces(q.Staged.Namespaces).WidenedBy(p, q.Staged.Policies) {
-			if !q.admitsEverybody(own) {
+			if !q.admitsEverybody(own, addrs[own.Resource.Namespace]) {
 				list = append(list, warnings.Widening(p.Resource, own.Resource))
 			}
 		}
@@ -74,8 +76,8 @@ func (q Check) widenedPolicies() (list warnings.List) {
 
 // admitsEverybody reports whether all ingress rules of a policy are for everybody, as those of many charts are.
 // Such a policy widens that of its namespace, and not the other way round, so exposed names it.
-func (q Check) admitsEverybody(p *types.Policy) bool {
-	outsider := pernamespace.OutsiderOf(q.Staged.Cluster)
+func (q Check) admitsEverybody(p *types.Policy, nearby []netip.Addr) bool {
+	outsider := pernamespace.OutsiderOf(q.Staged.Cluster, nearby)
 	isNarrower := func(r types.Rule) bool { return r.Direction == types.Ingress && !outsider.IsAdmittedBy(r) }
 	return slices.ContainsFunc(p.Rules, outsider.IsAdmittedBy) && !slices.ContainsFunc(p.Rules, isNarrower)
 }

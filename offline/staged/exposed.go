@@ -1,6 +1,7 @@
 package staged
 
 import (
+	"net/netip"
 	"path"
 	"slices"
 
@@ -17,9 +18,11 @@ func (q Check) exposed(workloads []clauses.Workload) (list warnings.List) {
 	}
 
 	levels := pernamespace.LevelsOf(policies)
+	addrs := q.addrsByNamespace()
 	named := map[string]bool{}
 	for _, w := range workloads {
-		e, isOpen := pernamespace.Namespaces(q.Staged.Namespaces).ExposureOf(path.Base(w.Name), w.Labels, policies, q.Staged.Mode)
+		namespace, name := path.Dir(w.Name), path.Base(w.Name)
+		e, isOpen := pernamespace.Namespaces(q.Staged.Namespaces).ExposureOf(name, w.Labels, addrs[namespace], policies, q.Staged.Mode)
 		if !isOpen || e.OnPurpose || named[e.String()] {
 			continue
 		}
@@ -38,4 +41,13 @@ func (q Check) exposed(workloads []clauses.Workload) (list warnings.List) {
 		named[e.String()] = true
 	}
 	return list
+}
+
+// addrsByNamespace returns those of the cluster's pods.
+func (q Check) addrsByNamespace() map[string][]netip.Addr {
+	addrs := map[string][]netip.Addr{}
+	for _, pod := range q.Staged.Pods {
+		addrs[pod.Namespace] = append(addrs[pod.Namespace], pod.Addrs...)
+	}
+	return addrs
 }

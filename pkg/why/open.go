@@ -70,7 +70,8 @@ func (o OpenPods) exposureOf(row *endpoint.Row, policies []*policytypes.Policy) 
 	if own, isOwn := row.SettingsInForce().Enforcement.Own(); isOwn {
 		mode = own
 	}
-	return namespaces.ExposureOf(history.NewWorkload(row.Pod.Namespace, owner, row.Pod.Name).Name, row.Labels, policies, mode)
+	workload := history.NewWorkload(row.Pod.Namespace, owner, row.Pod.Name)
+	return namespaces.ExposureOf(workload.Name, row.Labels, row.Addrs(), policies, mode)
 }
 
 // OpenNotes returns the line of the status for the exposures that the user has not chosen, if there are any.

@@ -2,6 +2,7 @@ package pernamespace
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -42,18 +43,18 @@ func (e Exposure) String() string {
 }
 
 // ExposureOf reports whether a pod of a workload is open: no policy isolates its ingress, or a rule admits the pods of all
-// namespaces. n needs only the pod's namespace.
+// namespaces. n needs only the pod's namespace. nearby are addresses of the pod or of its neighbours.
 //
 // Such a rule does not count if it is in a suggested policy and has ports, because the user has then opened a Service.
 // Nor do the emergency switch and learning, which have their own warnings.
-func (n Namespaces) ExposureOf(workload string, pod labels.LabelArray, policies []*types.Policy, mode types.Mode) (_ Exposure, isOpen bool) {
+func (n Namespaces) ExposureOf(workload string, pod labels.LabelArray, nearby []netip.Addr, policies []*types.Policy, mode types.Mode) (_ Exposure, isOpen bool) {
 	namespace, _ := pod.Get(labels.SourceK8s, labels.KeyPodNamespace)
 	if namespace == "" || mode == types.ModeNever {
 		return Exposure{}, false
 	}
 
 	cluster, _ := pod.Get(labels.SourceK8s, labels.KeyCluster)
-	outsider := OutsiderOf(cluster)
+	outsider := OutsiderOf(cluster, nearby)
 
 	e := Exposure{Namespace: namespace, Workload: workload, OnPurpose: n.isOpenOnPurpose(namespace)}
 	isIsolated := mode == types.ModeAlways
@@ -103,11 +104,14 @@ func isLasting(p *types.Policy) bool {
 }
 
 // Outsider is a pod of a future namespace, so neither has a label that a rule could name.
-type Outsider struct{ identity labels.LabelArray }
+type Outsider struct {
+	identity labels.LabelArray
+	nearby   []netip.Addr
+}
 
-// OutsiderOf returns that of a cluster.
-func OutsiderOf(cluster string) Outsider {
-	return Outsider{labels.PodLabels(labels.Pod{Namespace: "a future namespace", Cluster: cluster})}
+// OutsiderOf returns that of a cluster, whose address is next to one of some pods.
+func OutsiderOf(cluster string, nearby []netip.Addr) Outsider {
+	return Outsider{labels.PodLabels(labels.Pod{Namespace: "a future namespace", Cluster: cluster}), nearby}
 }
 
 // IsAdmittedBy reports whether a rule lets it call, on whichever ports.
@@ -127,11 +131,26 @@ func (o Outsider) isClientOf(r types.Rule) bool {
 	matches := func(p types.Peer) bool {
 		switch {
 		case p.CIDR != nil:
-			return p.CIDR.Pods && p.CIDR.Prefix.Bits() == 0 && len(p.CIDR.Except) == 0
+			return o.isInside(p.CIDR)
 		case p.Labels != nil:
 			return p.Labels.Matches(o.identity)
 		}
 		return p.Entity != ""
 	}
 	return r.Direction == types.Ingress && (r.Peers == nil || slices.ContainsFunc(r.Peers, matches))
+}
+
+// isInside reports whether a block has its address. An address belongs to no namespace, so a block around a pod
+// admits whichever pod starts there next.
+func (o Outsider) isInside(block *types.CIDRPeer) bool {
+	if !block.Pods || block.Prefix.IsSingleIP() {
+		return false
+	}
+
+	covers := func(addr netip.Addr) bool {
+		isExcepted := slices.ContainsFunc(block.Except, func(except netip.Prefix) bool { return except.Contains(addr) })
+		return block.Prefix.Contains(addr) && !isExcepted
+	}
+	coversAll := block.Prefix.Bits() == 0 && len(block.Except) == 0
+	return coversAll || slices.ContainsFunc(o.nearby, covers)
 }

@@ -1,6 +1,7 @@
 package pernamespace
 
 import (
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -59,14 +60,21 @@ func TestWhyAPodIsOpen(t *testing.T) {
 		},
 		"all namespaces":          {policies: []string{closed, own(cache, "{from: [{namespaceSelector: {}}]}")}, want: byChart},
 		"all addresses":           {policies: []string{closed, own(cache, "{from: [{ipBlock: {cidr: 0.0.0.0/0}}]}")}, want: byChart},
-		"the own namespace":       {policies: []string{closed, own(cache, "{from: [{podSelector: {}}]}")}},
-		"only outside clients":    {policies: []string{suggested("public", cache, "{fromEntities: [world]}")}},
-		"a Service that is open":  {policies: []string{closed, suggested(OpeningPrefix+"cache", cache, "{fromEntities: [cluster], toPorts: [{ports: [{port: '514'}]}]}")}},
-		"the emergency switch":    {policies: []string{closed, clusterwide("weir-allow-all", "ingress: [{fromEntities: [all]}]")}},
-		"a deny rule that wins":   {policies: []string{own(cache, "{}"), clusterwide("lock", "ingressDeny: [{fromEntities: [all]}]")}},
-		"a baseline that denies":  {policies: []string{baseline}},
-		"a rule above a baseline": {policies: []string{baseline, own(cache, "{}")}, want: byChart},
-		"the mode always":         {mode: types.ModeAlways},
+		"a block around the pods": {policies: []string{closed, own(cache, "{from: [{ipBlock: {cidr: 10.0.0.0/8}}]}")}, want: byChart},
+		"all addresses but one": {
+			policies: []string{closed, own(cache, "{from: [{ipBlock: {cidr: 0.0.0.0/0, except: [169.254.169.254/32]}}]}")}, want: byChart,
+		},
+		"a block without the pods": {policies: []string{closed, own(cache, "{from: [{ipBlock: {cidr: 10.0.0.0/8, except: [10.244.0.0/16]}}]}")}},
+		"a block of an office":     {policies: []string{closed, own(cache, "{from: [{ipBlock: {cidr: 192.168.0.0/16}}]}")}},
+		"a CIDR of Cilium":         {policies: []string{suggested("public", cache, "{fromCIDR: [10.0.0.0/8]}")}},
+		"the own namespace":        {policies: []string{closed, own(cache, "{from: [{podSelector: {}}]}")}},
+		"only outside clients":     {policies: []string{suggested("public", cache, "{fromEntities: [world]}")}},
+		"a Service that is open":   {policies: []string{closed, suggested(OpeningPrefix+"cache", cache, "{fromEntities: [cluster], toPorts: [{ports: [{port: '514'}]}]}")}},
+		"the emergency switch":     {policies: []string{closed, clusterwide("weir-allow-all", "ingress: [{fromEntities: [all]}]")}},
+		"a deny rule that wins":    {policies: []string{own(cache, "{}"), clusterwide("lock", "ingressDeny: [{fromEntities: [all]}]")}},
+		"a baseline that denies":   {policies: []string{baseline}},
+		"a rule above a baseline":  {policies: []string{baseline, own(cache, "{}")}, want: byChart},
+		"the mode always":          {mode: types.ModeAlways},
 		"a suggestion that was opened by hand": {
 			policies: []string{suggested(Name, "{}", "{fromEntities: [cluster]}")},
 			want:     "data (CiliumNetworkPolicy data/suggested-namespace allows everybody at the ingress)",
@@ -79,7 +87,7 @@ func TestWhyAPodIsOpen(t *testing.T) {
 			require.NoError(t, err)
 
 			pod := labels.PodLabels(labels.Pod{Namespace: "data", Cluster: "default", Labels: map[string]string{"app": "cache"}})
-			e, isOpen := Namespaces{}.ExposureOf("cache", pod, policies, c.mode)
+			e, isOpen := Namespaces{}.ExposureOf("cache", pod, []netip.Addr{netip.MustParseAddr("10.244.1.7")}, policies, c.mode)
 			require.Equal(t, c.want != "", isOpen, e)
 			if isOpen {
 				assert.Equal(t, c.want, e.String())
@@ -100,7 +108,7 @@ func TestWhichNamespacesAreOpenOnPurpose(t *testing.T) {
 		{"kube-system", "false", false},
 	} {
 		pod := labels.PodLabels(labels.Pod{Namespace: c.namespace})
-		e, isOpen := Namespaces{c.namespace: {OpenLabel: c.label}}.ExposureOf("web", pod, nil, types.ModeDefault)
+		e, isOpen := Namespaces{c.namespace: {OpenLabel: c.label}}.ExposureOf("web", pod, nil, nil, types.ModeDefault)
 		assert.True(t, isOpen, c)
 		assert.Equal(t, c.want, e.OnPurpose, c)
 	}
