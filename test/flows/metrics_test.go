@@ -48,9 +48,7 @@ func queries(t *testing.T) (all []string) {
 	alerts := regexp.MustCompile(`expr: (.*) [<>] [\d.]+\n`).FindAllStringSubmatch(string(text), -1)
 	require.Len(t, alerts, strings.Count(string(text), "expr: ")-strings.Count(string(text), "expr: |"))
 	for _, m := range alerts {
-		if !strings.Contains(m[1], "weir_open_pods") { // it needs suggested namespaces, so the month on kubelets scrapes it
-			all = append(all, m[1])
-		}
+		all = append(all, m[1])
 	}
 	return all
 }
@@ -59,14 +57,20 @@ func (s *site) scrape(t *testing.T, port int) string {
 	return string(curl(t, s.Node(), fmt.Sprintf("http://127.0.0.1:%d/metrics", port)))
 }
 
+// suggestedElsewhere selects no pod, but from then on api counts as open, because everybody may call its port 80.
+const suggestedElsewhere = `{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {namespace: elsewhere, name: suggested-namespace},
+  spec: {endpointSelector: {}, ingress: [{fromEndpoints: [{}]}]}}`
+
 func (s *site) metrics(t *testing.T) {
+	s.Write("suggested.yaml", suggestedElsewhere)
 	s.weir(t, 0, fmt.Sprintf("endpoint audit %d on", s.newest(t, "--from t/api --port 80").Source.Endpoint)) // for a warning
 	var agent, flows string
 	await(t, "the metrics have the last flows, the warning and the deletion of a pod", func() bool {
 		_, _ = s.Agent.Status(t.Context()) // renews the warnings
 		agent, flows = s.scrape(t, 9962), s.scrape(t, 9965)
 		return strings.Contains(flows, "\nweir_flow_bytes_total") && strings.Contains(agent, `weir_warnings{breaks="enforcement"`) &&
-			strings.Contains(agent, `weir_map_writes_total{map="lxc",operation="delete",outcome="success"}`)
+			strings.Contains(agent, `weir_map_writes_total{map="lxc",operation="delete",outcome="success"}`) &&
+			strings.Contains(agent, `weir_open_pods{cause="open-rule",pod_namespace="t"}`)
 	})
 	for _, want := range []string{`cilium_drop_count_total{direction="INGRESS",reason="Policy denied by denylist"}`, `weir_endpoint_enforcement{enforcement="both"} 1`,
 		`weir_api_request_seconds_count{method="GET",path="/v1/`} {
