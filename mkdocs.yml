@@ -19,76 +19,32 @@ nav:
   - Start:
       - What Weir is: index.md
       - Quick start: quickstart.md
-      - Concepts: concepts.md
-      - Publish the image: image.md
       - CNI chaining: chained.md
-      - chained-reference.md
       - Install as the CNI plugin: kubernetes.md
-      - migrate.md
-      - migrate-reference.md
-  - Write policies:
+      - Migrate: migrate.md
+  - Policies:
       - policy.md
-      - HTTP rules: http.md
-      - FQDN rules: fqdn.md
-      - SNI rules: tls.md
       - l7.md
-      - dns.md
       - host-policy.md
-  - Test and generate:
       - testing.md
-      - testing-reference.md
       - ci.md
-      - GitOps repositories: repositories.md
-      - Changes of charts: charts-alone.md
-      - render.md
-      - calico.md
       - suggest.md
-      - suggest-reference.md
-      - rare-calls.md
-      - denials.md
-      - denials-reference.md
-  - Networking:
-      - routing.md
-      - cluster.md
-      - services.md
-      - kube-proxy replacement and DSR: node-ports.md
-      - outside-traffic.md
-      - Load balancers with L2 and BGP: load-balancers.md
-      - bare-metal.md
-      - Load balancer failures and maintenance: load-balancer-failures.md
-      - encryption.md
-      - router-pods.md
-      - Egress gateway: egress.md
-      - Failover of egress gateways: egress-failover.md
-      - egress-reference.md
-      - Cluster mesh: mesh.md
-      - mesh-policies.md
-      - mesh-services.md
-      - mesh-reference.md
-  - Observe:
-      - kubectl.md
-      - ui.md
-      - drops.md
-      - why.md
-      - flows.md
-      - history.md
-      - hubble.md
-      - metrics.md
-  - Operate:
       - enforcement.md
-      - upgrade.md
-      - Package, logs and bug reports: operations.md
-      - one-machine.md
-      - The agent and its limits: node.md
+  - Networking:
+      - Routing and identity stores: cluster.md
+      - services.md
+      - Load balancers with L2 and BGP: load-balancers.md
+      - encryption.md
+      - Egress gateway: egress.md
+      - Cluster mesh: mesh.md
+  - Operate:
+      - Web UI, flows and history: flows.md
+      - metrics.md
+      - node.md
       - operator.md
-      - kubernetes-source.md
-      - what-happens-when.md
-  - Trust:
+      - upgrade.md
       - security.md
-      - platforms.md
-      - plain-linux.md
       - performance.md
-      - compatibility.md
   - Look up:
       - troubleshooting.md
       - CLI: cli.md

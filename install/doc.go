@@ -15,7 +15,7 @@
 // # Neighbours
 //
 // docs/kubernetes.md explains them. test/kube installs both on a real kubelet.
-// docs/operations.md explains the package. test/ops starts it by systemd, and the image by runc.
+// That page also explains the package. test/ops starts it by systemd, and the image by runc.
 //
 // # Rules
 //

@@ -175,6 +175,6 @@ func (p *plane) applyRenderingWithHooks(t *testing.T) {
 }
 
 func (p *plane) uninstallRendering(t *testing.T) {
-	p.must(t, fromPage(t, "chained-reference.md", "(?s)```sh test=TestTheChartOnAControlPlane\n(.*?)```"))
+	p.must(t, fromPage(t, "chained.md", "(?s)```sh test=TestTheChartOnAControlPlane\n(.*?)```"))
 	p.requireUninstalled(t)
 }

@@ -13,3 +13,16 @@ cp -r docs build/docs
 sed -i -E -e 's/^( *`{3}[a-z]+) (.*\..*)/\1 title="\2"/; t' -e 's/^( *`{3}text) output$/\1 title="From the output"/; t' \
 	-e 's/^( *`{3}[a-z]+) .*/\1/' -e "s|\]\(\.\./|]($repository/blob/main/|g" build/docs/*.md
 mkdocs build --strict
+
+# A static host cannot redirect, and no server sees the anchor. So each former page gets a script.
+sed -n 's|^\([a-z0-9-]*\)/ .*|\1|p' install/site-redirects.txt | while read -r page; do
+	targets=$(sed -n "s|^$page/\(.*\) \(.*\)|'\1': '\2',|p" install/site-redirects.txt)
+	successor=$(sed -n "s|^$page/ \([^#]*\).*|\1|p" install/site-redirects.txt)
+	mkdir "build/site/$page"
+	cat >"build/site/$page/index.html" <<-END
+		<!doctype html>
+		<title>Moved</title>
+		<script>location.replace('../' + ({$targets}[location.hash] ?? '$successor' + location.hash))</script>
+		<a href="../$successor">This page has moved.</a>
+	END
+done

@@ -111,12 +111,12 @@ rules:
   apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   resourceNames: [weirnodes.weir.net, weiridentities.weir.net, weirclaims.weir.net, weirendpointslices.weir.net]
-- {verbs: [list, watch], apiGroups: [weir.net], resources: [weirnodes, weirpools]}
-- {verbs: [list, delete], apiGroups: [weir.net], resources: [weirnodes, weiridentities, weirclaims, weirendpointslices]}
+- {verbs: [list, watch], apiGroups: [weir.net], resources: [weirpools]}
+- {verbs: [list, watch, delete], apiGroups: [weir.net], resources: [weirnodes, weiridentities, weirclaims, weirendpointslices]}
 - {verbs: [create, update], apiGroups: [weir.net], resources: [weirclaims]}
 - {verbs: [update], apiGroups: [weir.net], resources: [weirendpointslices]}
 - {verbs: [patch], apiGroups: [weir.net], resources: [weirnodes/status]}
-- {verbs: [list], apiGroups: [""], resources: [pods]}
+- {verbs: [list, watch], apiGroups: [""], resources: [pods]}
 - {verbs: [list], apiGroups: [networking.k8s.io], resources: [servicecidrs]}
 - {verbs: [patch], apiGroups: [cilium.io], resources: [ciliumnetworkpolicies/status, ciliumclusterwidenetworkpolicies/status, ciliumcidrgroups/status]}
 - {verbs: [patch], apiGroups: [policy.networking.k8s.io], resources: [clusternetworkpolicies/status, adminnetworkpolicies/status, baselineadminnetworkpolicies/status]}

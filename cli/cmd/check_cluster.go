@@ -23,7 +23,7 @@ func (a *app) checkBeforeInstall() *cobra.Command {
 		Long: "The check reads the cluster of the kubeconfig, which needs no Weir, and changes nothing. " +
 			"It names the platform, the kernels, the runtimes, the network plugin, other policy engines, and what will not work.\n\n" +
 			"Exit code 1 if something prevents the install, and otherwise 2 if some objects could not be read. " +
-			"See https://weirnet.github.io/weir/chained-reference/#before-the-install",
+			"See https://weirnet.github.io/weir/chained/#before-the-install",
 		Example: "  weir check cluster --context prod   # (needs a cluster)",
 		RunE: func(c *cobra.Command, _ []string) error {
 			kube, err := kubeclient.New(cluster.options)
@@ -99,7 +99,7 @@ func surveyVerdict(r checks.Report) string {
 	case r.Verdict == checks.Blocked:
 		return "Do not install now; the findings say why, and what to do."
 	case r.Verdict == checks.Unknown:
-		return "No verdict, because not all could be read. https://weirnet.github.io/weir/kubectl/#rbac lists the rights that the check needs."
+		return "No verdict, because not all could be read. https://weirnet.github.io/weir/node/#rbac lists the rights that the check needs."
 	case slices.ContainsFunc(r.Findings, func(f checks.Finding) bool { return f.Code == checks.NoRoom }):
 		return "The install can evict pods from the nodes without room, so make room first. " + fits
 	}

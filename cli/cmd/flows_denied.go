@@ -28,7 +28,7 @@ func (a *app) flowsDenied() *cobra.Command {
 		Long: "The list has the denials of the last hour, each client with the command that allows just these. " +
 			"A denial leaves the list once both ends allow it, a deny rule matches it, or an hour has passed since its last attempt.\n\n" +
 			"Exit codes: 0 the list is empty; 1 it is not; 2 the denials of a node are missing. " +
-			"See https://weirnet.github.io/weir/denials/#see-what-is-denied",
+			"See https://weirnet.github.io/weir/enforcement/#see-what-is-denied",
 		Example: "  weir flows denied --live -n shop   # (needs a cluster)",
 		RunE:    func(c *cobra.Command, _ []string) error { return a.runFlowsDenied(c.Context(), &q) },
 	}

@@ -21,7 +21,7 @@ import (
 
 // liveHelp ends the help of the commands that can ask the agents of a cluster.
 const liveHelp = "With --live, the command asks the agents of a cluster through its API server. It also does so when run as kubectl weir, " +
-	"or on a machine with a kubeconfig and no agent. See https://weirnet.github.io/weir/kubectl/#which-cluster"
+	"or on a machine with a kubeconfig and no agent. See https://weirnet.github.io/weir/node/#which-cluster"
 
 // nodeFolders exist on a node, also while its agent is down.
 var nodeFolders = []string{filepath.Dir(defaultSocket), "/var/lib/weir"}

@@ -49,7 +49,7 @@ func (a *app) meshJoin() *cobra.Command {
 			"It defaults to the cluster's setting cluster-name, or else to CONTEXT.\n\n" +
 			"Repeat the command to add address ranges, and after a peer was rebuilt or got a new address or signing key.\n\n" +
 			"With -o yaml, the command changes nothing and prints the objects of the first cluster. Name all peers of that cluster then. " +
-			"See https://weirnet.github.io/weir/mesh-reference/#gitops\n\n" +
+			"See https://weirnet.github.io/weir/mesh/#gitops\n\n" +
 			"The exit code is 1 if the clusters do not fit or cannot reach each other, if you do not confirm the changes, " +
 			"or if a problem remains after the join.",
 		Example: "  weir mesh join east west   # (needs a cluster)\n" +

@@ -16,7 +16,7 @@ func (a *app) meshMCS() *cobra.Command {
 		Short: "print the CRDs and rights for ServiceExport and ServiceImport",
 		Args:  exactArgs(0),
 		Long: "The output is the YAML that turns on the Multi-Cluster Services API. Apply it in each cluster of the mesh, " +
-			"and let CoreDNS serve clusterset.local. See https://weirnet.github.io/weir/mesh-services/#turn-it-on",
+			"and let CoreDNS serve clusterset.local. See https://weirnet.github.io/weir/mesh/#turn-it-on",
 		Example: "  weir mesh mcs",
 		RunE: func(*cobra.Command, []string) error {
 			objects, err := mesh.MCSObjects(namespace)

@@ -141,7 +141,7 @@ func (l listing) aloneText(all []ci.AloneDiff) string {
 		}
 	}
 	if len(all) > 0 {
-		b.WriteString("For exact verdicts, give values that render the change: https://weirnet.github.io/weir/charts-alone/#getting-past-the-gate\n")
+		b.WriteString("For exact verdicts, give values that render the change: https://weirnet.github.io/weir/ci/#getting-past-the-gate\n")
 	}
 	return b.String()
 }

@@ -32,33 +32,31 @@ func TestTheDayAfterOfTheManual(t *testing.T) {
 	firstWay, err := os.ReadFile("../../docs/chained.md")
 	require.NoError(t, err)
 
-	for _, page := range []string{"README.md", "docs/denials.md", "docs/enforcement.md"} {
-		text, err := os.ReadFile(filepath.Join("../..", page))
-		require.NoError(t, err)
-		found := block.FindStringSubmatch(string(text))
-		require.NotNil(t, found, page)
-		for line := range strings.Lines(found[2]) {
-			require.Contains(t, string(firstWay), "\n"+line)
-		}
-
-		policies := savedText(t, "pg.yaml", closedDatabase)
-		args := strings.Fields(strings.NewReplacer("--live", newApplication, "policies", filepath.Dir(policies)).Replace(found[1]))
-		code, out, errOut := runWeir(t, args...)
-		require.Equal(t, exitOK, code, errOut)
-		require.Regexp(t, `(?s)shop/wishlist +data/pg +5432/TCP +- +ingress .*added 1 rule to .*may hide further ones`, out)
-		require.Contains(t, errOut, "--from: ingress/ingress-nginx-controller, monitoring/prometheus")
-
-		amended, err := os.ReadFile(policies)
-		require.NoError(t, err)
-		require.True(t, strings.HasPrefix(string(amended), closedDatabase+"    # shop/wishlist"), string(amended))
-
-		code, out, errOut = runWeir(t, args...)
-		require.Equal(t, exitOK, code, errOut)
-		require.Contains(t, out, "nothing to add")
-		again, err := os.ReadFile(policies)
-		require.NoError(t, err)
-		require.Equal(t, amended, again)
+	text, err := os.ReadFile("../../docs/enforcement.md")
+	require.NoError(t, err)
+	found := block.FindStringSubmatch(string(text))
+	require.NotNil(t, found)
+	for line := range strings.Lines(found[2]) {
+		require.Contains(t, string(firstWay), "\n"+line)
 	}
+
+	policies := savedText(t, "pg.yaml", closedDatabase)
+	args := strings.Fields(strings.NewReplacer("--live", newApplication, "policies", filepath.Dir(policies)).Replace(found[1]))
+	code, out, errOut := runWeir(t, args...)
+	require.Equal(t, exitOK, code, errOut)
+	require.Regexp(t, `(?s)shop/wishlist +data/pg +5432/TCP +- +ingress .*added 1 rule to .*may hide further ones`, out)
+	require.Contains(t, errOut, "--from: ingress/ingress-nginx-controller, monitoring/prometheus")
+
+	amended, err := os.ReadFile(policies)
+	require.NoError(t, err)
+	require.True(t, strings.HasPrefix(string(amended), closedDatabase+"    # shop/wishlist"), string(amended))
+
+	code, out, errOut = runWeir(t, args...)
+	require.Equal(t, exitOK, code, errOut)
+	require.Contains(t, out, "nothing to add")
+	again, err := os.ReadFile(policies)
+	require.NoError(t, err)
+	require.Equal(t, amended, again)
 }
 
 func TestDeniedPrintsPoliciesThatAreValidAndInForm(t *testing.T) {

@@ -162,7 +162,7 @@ func (f *initFlags) settings(p repo.Proposal, options workspace.Options) gate.Se
 func initSummary(file string, linted ci.LintResult, p repo.Proposal) string {
 	if p.Command != "" {
 		return "wrote " + file + ": add your environment to the command of render, and give the other commands --run-render\n" +
-			"see https://weirnet.github.io/weir/render/#in-ci before you do that in CI\n"
+			"see https://weirnet.github.io/weir/ci/#in-ci before you do that in CI\n"
 	}
 
 	problems := 0

@@ -31,7 +31,7 @@ func inputTopic() *cobra.Command {
 		"The commands that work without an agent read Kubernetes objects from a directory with its subdirectories, from a file, " +
 			"or from the standard input (-).",
 		"Kustomizations and local Helm charts are rendered. Objects of Flux and Argo CD are followed to local paths. Nothing is fetched. " +
-			"A file .weir.yaml in the directory sets flags. See https://weirnet.github.io/weir/repositories/#overlays-and-clusters",
+			"A file .weir.yaml in the directory sets flags. See https://weirnet.github.io/weir/ci/#overlays-and-clusters",
 		"Each workload, such as a Deployment or a Job, counts as one pod with the workload's name. " +
 			"A pod with hostNetwork counts as its node (spec.nodeName, or --node), so no policy selects it. " +
 			"The file lab/outside.yaml in the directory may name outside hosts.",
@@ -41,7 +41,7 @@ func inputTopic() *cobra.Command {
 		"For these commands, --context NAME=DIR adds the objects that only one of your clusters has. " +
 			"It is not kubectl's --context, which is called --kube-context here.",
 		"With --peer, a command also reads other clusters of a mesh. Write their pods as NAME@CLUSTER. " +
-			"See https://weirnet.github.io/weir/mesh-policies/#offline-commands",
+			"See https://weirnet.github.io/weir/mesh/#offline-commands",
 	}
 	return &cobra.Command{Use: "input", Short: "how commands read files, charts and clusters", Long: strings.Join(paragraphs, "\n\n")}
 }

@@ -43,7 +43,7 @@ func (a *app) policyLearn() *cobra.Command {
 			"The command writes the rules for both ends of each call into --into while it runs. Learning ends when you have applied\n" +
 			"them, at Ctrl-C, or after --duration. The agents keep that deadline even if the command is killed.\n" +
 			"Exit codes: 0 the cluster allows all wanted calls that were seen; 1 it denies one, or no call was seen; 2 an error.\n" +
-			"See https://weirnet.github.io/weir/denials/#let-a-workload-learn",
+			"See https://weirnet.github.io/weir/enforcement/#let-a-workload-learn",
 		Example: "  weir policy learn --live shop/deploy/wishlist --from shop/deploy/web --into policies   # (needs a cluster)",
 		RunE:    func(c *cobra.Command, args []string) error { return a.runLearn(c, args[0], &f) },
 	}

@@ -42,7 +42,7 @@ func (a *app) ui() *cobra.Command {
 	c := &cobra.Command{Use: "ui [DIR]", Short: "show flows, or who can reach whom, in a browser", Args: atMostArgs(1),
 		Long: "The command serves a page on 127.0.0.1 and prints its address, which contains a secret. " +
 			"The page shows the flows of this node's agent, or with --server those of a relay. It changes nothing. " +
-			"See https://weirnet.github.io/weir/ui/#open-it\n\n" +
+			"See https://weirnet.github.io/weir/flows/#web-ui\n\n" +
 			"With DIR, the command needs no agent, and the page shows who can reach whom, as weir policy table does. " +
 			"The input flags and the repository flags say how DIR is read; see \"weir help input\".",
 		Example: "  weir ui examples/shop   # who can reach whom (until interrupted)\n  weir ui --live          # the flows of all nodes (needs a cluster)",

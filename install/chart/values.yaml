@@ -38,7 +38,7 @@ masquerade: true
 
 # The way of packets between pods and the outside. stack: the node's firewall sees them all. shortcut: it judges each new connection,
 # and the other packets take a faster way. bypass: like shortcut, but without kube-proxy, TCP to a Service's local backend skips the firewall.
-# Roll out stack before you return to a version without this value; see docs/outside-traffic.md.
+# Roll out stack before you return to a version without this value; see docs/services.md.
 outsideTraffic: stack
 
 # Policies with a nodeSelector: "off" refuses them; or audit, or enforce. See docs/host-policy.md.
@@ -119,7 +119,7 @@ relay:
   podAnnotations: {}
   extraEnv: []
 
-# The web UI as the Service weir-ui. It is read-only and has no login, so it belongs behind your login proxy; see docs/ui.md.
+# The web UI as the Service weir-ui. It is read-only and has no login, so it belongs behind your login proxy; see docs/flows.md.
 # Without allowFrom and tlsSecret, only kubectl port-forward reaches it.
 ui:
   enabled: false # it runs in the relay's pod, so this turns the relay on too

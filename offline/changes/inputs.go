@@ -114,7 +114,7 @@ func (c *comparison) checkInputs(names []string, effect outputEffect) {
 
 		if setting := c.unshownSetting(in, effect); setting != "" && !isCause {
 			c.notJudged(in.name, 0, "the file changes "+setting+", which the output of render does not show; if it is for another environment, "+
-				"exclude it and give that its own run (https://weirnet.github.io/weir/render/#other-environments)")
+				"exclude it and give that its own run (https://weirnet.github.io/weir/ci/#other-environments)")
 		}
 	}
 }

@@ -75,7 +75,7 @@ func (c *checker) checkPublishedAPIServer() {
 	for _, o := range c.balancedServices() {
 		if o.leadsToAPIServer() || slices.Contains(o.outsideHosts(), host) {
 			c.add(Step, o.String(), "it publishes the API server, and its address is dead from Cilium's stop until Weir announces it; "+
-				"first point kubectl, the kubelets and your deployment tool at a control-plane node, as in https://weirnet.github.io/weir/migrate-reference/#the-api-server-behind-a-load-balancer")
+				"first point kubectl, the kubelets and your deployment tool at a control-plane node, as in https://weirnet.github.io/weir/migrate/#the-api-server-behind-a-load-balancer")
 		}
 	}
 }

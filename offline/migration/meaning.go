@@ -45,7 +45,7 @@ func (c *checker) checkMeanings() {
 			mayAskOutside = append(mayAskOutside, names[f.Resource])
 		case f.Code == lint.UnnamedResolver:
 			c.add(Step, names[f.Resource], "its DNS names are looked up under a rule for any outside resolver, whose answers open nothing in Weir; "+
-				"name the resolver, as in https://weirnet.github.io/weir/dns/#which-servers-count")
+				"name the resolver, as in https://weirnet.github.io/weir/l7/#which-servers-count")
 		}
 	}
 

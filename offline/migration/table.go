@@ -43,7 +43,7 @@ var settingRules = []rule{
 	{Step, `labels`, "Weir's filter of labels has prefixes and no expressions; write yours into the setting labels"},
 	{Step, `nodePort.addresses nodeport-addresses`,
 		"Weir serves node ports at all addresses of the Node object; see whether that is wanted, and give further prefixes in the setting nodeport-addresses"},
-	{Step, `tunnelPort tunnel-port`, "the port of the tunnel is not carried over; open Weir's, as in https://weirnet.github.io/weir/routing/#choose-native-routing-or-vxlan"},
+	{Step, `tunnelPort tunnel-port`, "the port of the tunnel is not carried over; open Weir's, as in https://weirnet.github.io/weir/cluster/#choose-native-routing-or-vxlan"},
 	{Step, `nativeRoutingCIDRFromClusterPool=true`, "that prefix is not carried over; copy the pool's CIDRs to the setting non-masquerade-cidrs"},
 	{Step, `nodeinit.startup.*`, "Weir runs no scripts on the nodes; run yours in another way"},
 
@@ -69,7 +69,7 @@ var settingRules = []rule{
 		k8sClusterNetworkPolicy.enabled enable-k8s-cluster-network-policy enableNonDefaultDenyPolicies=true
 		daemon.enableSourceIPVerification=true enableInternalTrafficPolicy svcSourceRangeCheck nodePort.enableHealthCheck`, ""},
 
-	{Works, `hubble.ui.enabled=true`, "the values turn on Weir's own page of flows; give it an address as in https://weirnet.github.io/weir/ui/#in-the-cluster"},
+	{Works, `hubble.ui.enabled=true`, "the values turn on Weir's own page of flows; give it an address as in https://weirnet.github.io/weir/flows/#in-the-cluster"},
 	// Functions that are off, and the options of those that other rules or their objects decide.
 	{Tuning, `eni.* azure.* alibabacloud.* ipam.multiPool* ipam.operator.autoCreate* clustermesh.* clustermesh-* max-connected-clusters
 		cluster.id cluster-id egressGateway.* egress-gateway-* enable-egress-gateway=off enable-ipv4-egress-gateway=off

@@ -26,7 +26,7 @@ func (r *reader) output(dir, command string, trusted bool) repo.Output {
 				"write its output to a file, and give that", file)
 		case r.options.RunRender == nil:
 			return nil, fmt.Errorf("%s: the objects come from the command %q, which was not run; give --run-render where it can reach no secrets "+
-				"(https://weirnet.github.io/weir/render/#in-ci)", file, command)
+				"(https://weirnet.github.io/weir/ci/#in-ci)", file, command)
 		}
 
 		objects, err := r.options.RunRender(dir, command)

@@ -25,7 +25,7 @@ func (s *Side) warnOfHooks(policies []k8s.Object) {
 	for _, policy := range policies {
 		if MayBeAbsent(policy) {
 			text := fmt.Sprintf("%s counts here, but by its annotations or labels the cluster may lack it; "+
-				"see https://weirnet.github.io/weir/repositories/#hooks", policy.Resource)
+				"see https://weirnet.github.io/weir/ci/#hooks", policy.Resource)
 			s.Warn(source.Problem{File: s.Name(), Warning: true, Text: text})
 		}
 	}

@@ -27,7 +27,7 @@ spec:
         type: object
         required: [spec]
         properties:
-          spec: {type: object, x-kubernetes-preserve-unknown-fields: true, description: "See https://weirnet.github.io/weir/egress-reference/#fields"}`
+          spec: {type: object, x-kubernetes-preserve-unknown-fields: true, description: "See https://weirnet.github.io/weir/egress/#fields"}`
 
 // EnsureEgressGateway does what Ensure does, for CiliumEgressGatewayPolicy.
 func EnsureEgressGateway(ctx context.Context, client dynamic.Interface) error {

@@ -28,7 +28,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: "See https://weirnet.github.io/weir/history/#nodes-that-come-and-go"
+        description: "See https://weirnet.github.io/weir/flows/#nodes-that-come-and-go"
         required: [spec, copy]
         x-kubernetes-validations:
         - {rule: "size(self.copy.record) <= self.spec.maxBytes", message: the record is larger than spec.maxBytes}

@@ -4,7 +4,7 @@
 - subject: Policies and their sources
   warnings:
     - code: source-held
-      cause: A policy is [enforced in part](kubernetes-source.md#policies-that-are-enforced-in-part), or its [last good version](what-happens-when.md#policies-and-files) applies.
+      cause: A policy is [enforced in part](node.md#policies-that-are-enforced-in-part), or its [last good version](node.md#policies-and-files) applies.
       next: Correct it. `kubectl describe` on a policy shows the mistake.
     - code: source-duplicate
       cause: Two files define one object. The first by name counts.
@@ -59,10 +59,10 @@
   warnings:
     - code: kubernetes-away
       cause: The API server cannot be read.
-      next: Check the server and the credentials; see [faults](kubernetes-source.md#when-something-fails).
+      next: Check the server and the credentials; see [faults](node.md#when-the-api-server-fails).
     - code: kubernetes-unread
       cause: One kind cannot be read from the API server.
-      next: Give the agent its [RBAC permissions](kubernetes-source.md#rbac), install the CRD, or repair a stuck proxy.
+      next: Give the agent its [RBAC permissions](node.md#permissions-of-the-agent), install the CRD, or repair a stuck proxy.
     - code: kubernetes-unannounced
       cause: The agent cannot write its WeirNode.
       next: Start the operator with `--own-kinds`, and apply the chart's RBAC rules again.
@@ -70,7 +70,7 @@
       cause: The node uses its former pod CIDRs, and the operator cannot grant it any.
       next: Correct the WeirPool as the warning says.
     - code: kubernetes-slow
-      cause: The API server [answers slowly](kubernetes-source.md#the-server-is-down-or-slow).
+      cause: The API server [answers slowly](node.md#when-the-api-server-fails).
       next: Check the load of the server and of the node.
     - code: kubernetes-crds
       cause: The API server lacks CRDs of `cilium.io`.
@@ -118,16 +118,16 @@
       cause: The CNI plugin `bandwidth` is [chained after Weir](node.md#bandwidth).
       next: Remove the plugin.
     - code: router-pod
-      cause: A prefix of a router pod is [not routed](router-pods.md#refused-prefixes).
+      cause: A prefix of a router pod is [not routed](cluster.md#vpn-clients-and-router-pods).
       next: Remove the named cause, or change `router-pods`.
 
 - subject: The node
   warnings:
     - code: old-kernel
-      cause: The kernel [cannot enforce everything](platforms.md#older-kernels).
+      cause: The kernel [cannot enforce everything](security.md#older-kernels).
       next: Boot a newer one, if you need what the warning names.
     - code: outside-traffic
-      cause: The setting `outside-traffic` is not in force, because the node [must keep to the stack](outside-traffic.md#when-a-node-keeps-to-the-stack).
+      cause: The setting `outside-traffic` is not in force, because the node [must keep to the stack](services.md#when-a-node-keeps-to-the-stack).
       next: Remove the cause that the warning names, or set `stack`.
     - code: programs-refused
       cause: The kernel refuses the agent's programs.
@@ -169,25 +169,25 @@
 - subject: Tables and memory
   warnings:
     - code: policy-map
-      cause: A pod's policy does not [fit its map](what-happens-when.md#something-is-full).
+      cause: A pod's policy does not [fit its map](node.md#something-is-full).
       next: Raise `policy-entries`, and restart the agent.
     - code: policy-too-large
-      cause: The CIDRs or DNS names of a namespace [do not fit](what-happens-when.md#something-is-full).
+      cause: The CIDRs or DNS names of a namespace [do not fit](node.md#something-is-full).
       next: Put them into fewer rules, or raise the limits.
     - code: ipcache
       cause: The kernel's map of addresses and CIDRs cannot be written.
       next: Read the log; the agent tries again.
     - code: connections
-      cause: The connection table is [too full](what-happens-when.md#something-is-full) to protect all open connections.
+      cause: The connection table is [too full](node.md#something-is-full) to protect all open connections.
       next: Raise `conntrack-entries`, and restart the agent.
     - code: connections-pushed-out
-      cause: Open connections were evicted in the last ten minutes, because their client or server holds [more than its share](what-happens-when.md#something-is-full).
+      cause: Open connections were evicted in the last ten minutes, because their client or server holds [more than its share](node.md#something-is-full).
       next: Let the named client hold fewer, or raise `conntrack-entries` and restart the agent.
     - code: allowed-dropped
       cause: Allowed packets were dropped in the last minute for lack of source ports or of room.
       next: Follow the advice for the named reason.
     - code: events
-      cause: Events were lost, because the kernel's queue was [full](what-happens-when.md#something-is-full).
+      cause: Events were lost, because the kernel's queue was [full](node.md#something-is-full).
       next: Raise `event-buffer`, and restart the agent.
     - code: map-size
       cause: The new size of a map is not in force yet.
@@ -218,7 +218,7 @@
       next: Remove the cause that the warning names.
     - code: host-policy-off
       cause: A [host policy](host-policy.md) of a file, or one that was stored earlier, is not enforced.
-      next: Delete it, or set `host-policy` on [a kernel that supports it](platforms.md#older-kernels).
+      next: Delete it, or set `host-policy` on [a kernel that supports it](security.md#older-kernels).
     - code: host-policy-audit
       cause: The host policy reports its denials, but drops nothing.
       next: Wait for the end of the grace period, or set `host-policy` to `enforce`.
@@ -250,17 +250,17 @@
       cause: Without nftables, the outside clients of kube-proxy count as nodes.
       next: Load the modules that the warning names.
     - code: port-range
-      cause: The node's sockets may choose ports of [forwarded clients](node-ports.md#the-address-that-a-backend-sees), so its host policy takes these clients for nodes.
+      cause: The node's sockets may choose ports of [forwarded clients](services.md#the-address-that-a-backend-sees), so its host policy takes these clients for nodes.
       next: Run the command in the warning, and make the setting permanent.
     - code: health-check-port
-      cause: The node cannot answer the [health checks](node-ports.md#health-checks) of load balancers.
+      cause: The node cannot answer the [health checks](services.md#health-checks) of load balancers.
       next: Stop the process that has the port.
     - code: speaker
-      cause: The speaker does not run, cannot reach a router or other speakers, or has refused an object; or a node is [cut off or outdated](load-balancer-failures.md).
+      cause: The speaker does not run, cannot reach a router or other speakers, or has refused an object; or a node is [cut off or outdated](load-balancers.md#failures).
       next: Follow the message; see [load balancer addresses](load-balancers.md#finding-faults).
     - code: egress-gateway
       cause: An egress policy has no gateway, the gateway lacks its address or route or does not answer, or the kernel refuses the rules. The packets are dropped. It also names an open IP family, a shared address, and an ambiguous source.
-      next: Follow the message; see [failures of egress gateways](egress-reference.md#failures).
+      next: Follow the message; see [failures of egress gateways](egress.md#failures).
     - code: egress-connections
       cause: The agent cannot remove connections whose egress address has changed, so they hang.
       next: Load the kernel module `nf_conntrack_netlink`.
@@ -272,7 +272,7 @@
       next: Set `egressGateway.enabled`, or delete the policies.
     - code: egress-failover
       cause: The node's speaker names no gateway for an egress policy with failover, or two policies move one address among different nodes.
-      next: Follow the message; see [failover of egress gateways](egress-failover.md).
+      next: Follow the message; see [failover of egress gateways](egress.md#failover).
     - code: ingress-pods
       cause: An entry of that setting matches no pod, or only pods with `hostNetwork`.
       next: Start [the gateway](migrate.md#another-gateway), or correct the entry.
@@ -292,17 +292,17 @@
       cause: A namespace in `chained-enforce-namespaces` does not exist, or the label `weir.dev/enforce` is neither `true` nor `false`.
       next: Correct the name or the label, or create the namespace.
     - code: pod-cidrs
-      cause: Pods have addresses outside the known [pod CIDRs](chained-reference.md#pod-cidrs), or the setting `pod-cidrs` is ignored.
+      cause: Pods have addresses outside the known [pod CIDRs](chained.md#pod-cidrs), or the setting `pod-cidrs` is ignored.
       next: Give `pod-cidrs` only CIDRs that nothing but pods can use.
     - code: cni-folders
-      cause: The runtime would not find `weir-cni` or its file; see [the effects](chained-reference.md#if-weir-fails).
+      cause: The runtime would not find `weir-cni` or its file; see [the effects](chained.md#if-weir-fails).
       next: Set the value that the warning names.
     - code: interface-unwatched
       cause: An enforced pod has a way out on which no policy holds.
       next: See [the limits](chained.md#limits).
     - code: service-masquerading
       cause: kube-proxy hides pods from their backends.
-      next: Turn `masqueradeAll` off, or accept [the effects](chained-reference.md#if-kube-proxy-masquerades-pods).
+      next: Turn `masqueradeAll` off, or accept [the effects](chained.md#if-kube-proxy-masquerades-pods).
 
 - subject: Other nodes and encryption
   warnings:
@@ -316,14 +316,14 @@
       cause: A pod CIDR overlaps with other addresses, or a pool is missing in the Node object.
       next: Correct `spec.podCIDRs`.
     - code: node-sources
-      cause: Packets of another node's pods come from an [unknown MAC or link](cluster.md#on-real-machines), and that node answers no ping.
+      cause: Packets of another node's pods come from an [unknown MAC or link](cluster.md#forged-sources), and that node answers no ping.
       next: "Allow pings from pods to the node, or set `strict-sources: false`."
     - code: tunnel
       cause: The VXLAN device cannot be set up, often because its port is taken.
       next: Follow the warning; see [the tunnel](cluster.md#the-tunnel).
     - code: tunnel-port
       cause: The node's firewall refuses the rule for the tunnel, and no packet has arrived through it.
-      next: Open [the port](routing.md) yourself.
+      next: Open [the port](cluster.md#choose-native-routing-or-vxlan) yourself.
     - code: encryption
       cause: A WireGuard device, its routes or a key file cannot be written.
       next: Follow the warning; see [the requirements](encryption.md#requirements).
@@ -343,7 +343,7 @@
 - subject: Cluster mesh
   warnings:
     - code: mesh-stale
-      cause: The copies of a peer are [not up to date](mesh-reference.md#the-agent), or the peer has not joined back.
+      cause: The copies of a peer are [not up to date](mesh.md#the-importer), or the peer has not joined back.
       next: "`weir mesh status` shows why. Check that the operator runs."
     - code: mesh-silent
       cause: The nodes of a peer have stopped answering on the path of the pods.
@@ -382,7 +382,7 @@
 - subject: Flows, history and metrics
   warnings:
     - code: observer
-      cause: The socket or address of the [gRPC API](hubble.md) cannot be used.
+      cause: The socket or address of the [gRPC API](flows.md#the-relay) cannot be used.
       next: Free it, or choose another one.
     - code: observer-certificate
       cause: The certificate in `hubble-tls-dir` cannot be read or expires soon.
@@ -391,16 +391,16 @@
       cause: The settings of the exports are wrong, or flows cannot be written.
       next: Correct the file, or free space; see [flows](flows.md#export).
     - code: policy-learning
-      cause: A workload is [learning](denials.md#let-a-workload-learn), so the policies of its servers do not stop it.
+      cause: A workload is [learning](enforcement.md#let-a-workload-learn), so the policies of its servers do not stop it.
       next: Wait for the deadline, or delete the CiliumClusterwideNetworkPolicy `weir-learn`.
     - code: history-unsaved
-      cause: "The [history of connections](history.md#failures) is only in memory: the disk is full, or a newer version wrote its file."
+      cause: "The [history of connections](flows.md#storage) is only in memory: the disk is full, or a newer version wrote its file."
       next: Make room in `data-dir`, or upgrade the agent.
     - code: history-uncopied
-      cause: For ten minutes, the agent could not write the [copy of its history](history.md#nodes-that-come-and-go) into the API server.
+      cause: For ten minutes, the agent could not write the [copy of its history](flows.md#nodes-that-come-and-go) into the API server.
       next: See the log of the operator, or set `history-copy` to false.
     - code: history-export
-      cause: The collector does not accept the [rows of the history](history.md#otlp).
+      cause: The collector does not accept the [rows of the history](flows.md#otlp).
       next: Check it and `history-otlp-url`; the agent sends them later.
     - code: metrics
       cause: The address for metrics cannot be used.

@@ -16,7 +16,7 @@ import (
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
-// way leads from a client through a frontend to one backend. docs/node-ports.md and docs/services.md say what each policy sees.
+// way leads from a client through a frontend to one backend. docs/services.md says what each policy sees.
 type way struct {
 	Explainer
 	frontend

@@ -6,7 +6,7 @@
 //
 // # Neighbours
 //
-// Called by the main package in relay; docs/hubble.md describes its use.
+// Called by the main package in relay; docs/flows.md describes its use.
 //
 // # Rules
 //

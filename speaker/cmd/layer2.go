@@ -13,7 +13,7 @@ import (
 	"github.com/weirnet/weir/speaker/neighbor"
 )
 
-const conflictsManual = "https://weirnet.github.io/weir/load-balancer-failures/#address-conflicts"
+const conflictsManual = "https://weirnet.github.io/weir/load-balancers/#address-conflicts"
 
 // layer2 answers ARP and NDP for the addresses that this node owns.
 type layer2 struct {

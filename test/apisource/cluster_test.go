@@ -37,7 +37,7 @@ const (
 	rbac     = "/apis/rbac.authorization.k8s.io/v1"
 )
 
-// rights are those that docs/kubernetes-source.md names.
+// rights are those that docs/node.md names.
 const rights = `rules: [{verbs: [list, watch], apiGroups: ["", discovery.k8s.io, networking.k8s.io, cilium.io, policy.networking.k8s.io],
   resources: [pods, namespaces, nodes, services, endpointslices, networkpolicies, ciliumnetworkpolicies, ciliumclusterwidenetworkpolicies,
     ciliumcidrgroups, clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]}]`

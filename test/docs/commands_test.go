@@ -129,6 +129,9 @@ func TestCommandsOfThePages(t *testing.T) {
 // These commands need a cluster, so only their names and flags are checked.
 func TestTheCommandsOfTheGuideToEnforcementExist(t *testing.T) {
 	for _, b := range readPage(t, "docs/enforcement.md").blocks {
+		if b.isCommands() { // these blocks run
+			continue
+		}
 		for _, command := range found(`(?m)^weir (.*)`, b.text) {
 			var out strings.Builder
 			words := strings.Fields(command)

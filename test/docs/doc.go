@@ -22,6 +22,7 @@
 //
 // A string of a program or a template of the chart cites the manual as site_url of mkdocs.yml, followed
 // by PAGE/#ANCHOR. The section must exist, and the name of a file in docs/ is an error there.
+// Chromium also opens each address that a release prints; install/site-redirects.txt keeps those of former pages alive.
 //
 // In docs/policy.md, the block "yaml cast" is the pods, namespaces and nodes of all
 // examples. Every other YAML block is put beside it, and the "verdicts" block

@@ -18,16 +18,16 @@ var generatedPages = []string{"docs/cli.md", "docs/helm-values.md", "docs/settin
 var homes = []struct{ fact, pattern, page string }{
 	{"the idle timeout of UDP", `\b130 (s\b|seconds|idle)`, "node.md"},
 	{"the idle timeout of TCP", `\b24 hours`, "node.md"},
-	{"the length of the history", `\b35 days`, "history.md"},
+	{"the length of the history", `\b35 days`, "flows.md"},
 	{"the size of the buffer", `16,384 flows|flows[^.]*16,384`, "flows.md"},
 	{"the proxy's queue of access records", `access records[^.]*16,384`, "l7.md"},
-	{"the wait for a Pod object of the API server", `waits (up to )?5 s\b`, "kubernetes-source.md"},
+	{"the wait for a Pod object of the API server", `waits (up to )?5 s\b`, "node.md"},
 	{"the wait for a Pod object in a directory", `waits 2 s\b[^.]*Pod object|directory it waits 2 s\b`, "node.md"},
-	{"the time until drift is repaired", `(within|up to) 10 s\b`, "what-happens-when.md"},
-	{"the default of dns-min-ttl", "`dns-min-ttl` \\(5 minutes|(TTL|closes)[^.]*five minutes", "dns.md"},
+	{"the time until drift is repaired", `(within|up to) 10 s\b`, "node.md"},
+	{"the default of dns-min-ttl", "`dns-min-ttl` \\(5 minutes|(TTL|closes)[^.]*five minutes", "l7.md"},
 	{"the renewal of certificates", `eight months`, "operator.md"},
-	{"the ports of forwarded clients", `\b61000\b`, "node-ports.md"},
-	{"the port of the tunnel", `\b8472\b`, "routing.md"},
+	{"the ports of forwarded clients", `\b61000\b`, "services.md"},
+	{"the port of the tunnel", `\b8472\b`, "cluster.md"},
 	{"the port of the speakers", `\b7947\b`, "load-balancers.md"},
 	{"the source of a pod that calls itself", `169\.254\.42\.1`, "services.md"},
 	{"the default of ipcache-entries", `\b512,000`, "node.md"},
@@ -38,8 +38,7 @@ var homes = []struct{ fact, pattern, page string }{
 func TestEachLimitHasOneHome(t *testing.T) {
 	texts := map[string]string{}
 	for _, p := range readPages(t, "docs/*.md") {
-		// The notes on releases say what held at the time.
-		if slices.Contains(generatedPages, p.name) || p.name == "docs/compatibility.md" {
+		if slices.Contains(generatedPages, p.name) {
 			continue
 		}
 		text := p.text
@@ -84,7 +83,7 @@ func TestBlocksOfOutputDoNotCountAsWords(t *testing.T) {
 
 // With -v, it prints the words of each part.
 func TestTheManualStaysShort(t *testing.T) {
-	const mostWords = 117_306
+	const mostPages, mostWords = 30, 96_550
 
 	nav := found(`(?s)\nnav:\n(.*)`, readPage(t, "mkdocs.yml").text)
 	require.Len(t, nav, 1)
@@ -107,5 +106,6 @@ func TestTheManualStaysShort(t *testing.T) {
 		}
 	}
 	t.Logf("%6d words in all", total)
+	assert.LessOrEqual(t, len(readPages(t, "docs/*.md")), mostPages, "a task or subject has one page")
 	assert.Less(t, total, mostWords, "a sentence belongs in the manual only if it changes what a user does or must expect")
 }

@@ -1,8 +1,10 @@
 // Checks the built manual in Chromium; site_kernel_test.go starts it. Arguments: the browser, and the site's URL.
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { chromium } from "../../cli/ui/node_modules/playwright-core/index.mjs";
 
-const guides = { SNI: "tls", FQDN: "fqdn", "CNI chaining": "chained", BGP: "load-balancers", "web UI": "ui" };
+const guides = { SNI: "l7", FQDN: "l7", "CNI chaining": "chained", BGP: "load-balancers", "web UI": "flows" };
+const released = readFileSync("testdata/released-addresses.txt", "utf8").match(/^\w\S*/gm);
 
 const [executablePath, site] = process.argv.slice(2);
 const browser = await chromium.launch({ executablePath, args: ["--no-proxy-server", "--disable-gpu"] });
@@ -64,6 +66,17 @@ async function search(words) {
   return new URL(await first.getAttribute("href"), site).pathname;
 }
 
+/**
+ * Opens an address, and follows its redirect.
+ * @param {string} address
+ * @returns {Promise<boolean>} whether the browser arrives at a heading
+ */
+async function leadsToSection(address) {
+  await page.goto(site + address, { waitUntil: "commit" });
+  await page.locator(".md-footer").waitFor({ state: "attached" });
+  return page.evaluate(() => document.getElementById(location.hash.slice(1)) != null);
+}
+
 try {
   await page.goto(site);
   assert.equal(await page.locator(".md-header").evaluate((e) => getComputedStyle(e).position), "sticky", "the styles are missing");
@@ -77,6 +90,11 @@ try {
     if (found != `/${guide}/`) faults.push(`a search for ${words} finds ${found} before /${guide}/`);
     await screenshot(`search-${guide}`);
   }
+  for (const address of released) {
+    if (!(await leadsToSection(address))) faults.push(`a release prints ${address}, which leads to no section`);
+  }
+  assert.ok(!(await leadsToSection("ui/#no-such-section")));
+
   for (const path of ["chained/#install", "helm-values/", "security/#known-gaps", "#weir-cilium-and-calico"]) {
     await page.goto(site + path);
     await screenshot(`page-${path.match(/\w+/)[0]}`);

@@ -49,7 +49,7 @@
 // "make test-egress" follows docs/egress.md on two nodes, and cuts the gateway off.
 //
 // "make conformance-mcs" runs the 28 unchanged specs of the Multi-Cluster Services API on two clusters, with CoreDNS and the
-// steps of docs/mesh-services.md. Its pods run Debian's socat, nc and nslookup. FOCUS is a regular expression for the specs.
+// steps of docs/mesh.md. Its pods run Debian's socat, nc and nslookup. FOCUS is a regular expression for the specs.
 //
 // "make test-chained" adds Weir to two nodes that another plugin connects. CLUSTER chooses among its tests:
 //
@@ -64,7 +64,7 @@
 //	Month             the README's policies for namespaces beside kube-router, through a month's changes, a tightening and the
 //	                  emergency switch. The commands and their output stay in transcript.txt, beside the logs
 //
-// "make test-ui" follows docs/ui.md, with nginx as the login proxy and Chromium as the browser. CLUSTER is WhileWeirOnlyAudits,
+// "make test-ui" follows docs/flows.md, with nginx as the login proxy and Chromium as the browser. CLUSTER is WhileWeirOnlyAudits,
 // on flannel, or WithTwoFamilies, where Weir is the network.
 //
 // "make machines" joins a guest of test/machines by kubeadm. It has systemd, cgroup v2 and a bond, and runs the whole chart and

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	mcsPage  = "docs/mesh-services.md"
+	mcsPage  = "docs/mesh.md"
 	mcsSpecs = 28
 )
 

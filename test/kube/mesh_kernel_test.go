@@ -236,7 +236,7 @@ func (g *meshGuide) gitOpsGivesTheSameObjects() {
 	joined := g.must(meshObjects)
 	g.must("weir mesh leave east --context west")
 
-	g.t.Log(g.must(`cd "$REPORTS"` + "\n" + g.commands("docs/mesh-reference.md", "GitOps")))
+	g.t.Log(g.must(`cd "$REPORTS"` + "\n" + g.commands("docs/mesh.md", "GitOps")))
 	g.eventually("weir mesh status --context east && weir mesh status --context west")
 	g.eventually(reach("east", "deployment/web", "west", "api"))
 	assert.Equal(g.t, joined, g.must(meshObjects))

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	uiPage     = "docs/ui.md"
+	uiPage     = "docs/flows.md"
 	uiPrograms = "agnhost=/agnhost nginx"
 	uiPod      = "-n kube-system -l app.kubernetes.io/name=weir-relay"
 	uiLog      = "kubectl -n kube-system logs deployment/weir-relay -c ui"

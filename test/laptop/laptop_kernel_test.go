@@ -87,7 +87,7 @@ func (s *scene) oneAgentPredictsTheOtherEnd(t *testing.T) {
 }
 
 func (s *scene) followThePage(t *testing.T) {
-	page, err := os.ReadFile("../../docs/kubectl.md")
+	page, err := os.ReadFile("../../docs/node.md")
 	require.NoError(t, err)
 	blocks := regexp.MustCompile("(?s)```sh test=TestAClusterFromALaptop\n(.*?)```").FindAllSubmatch(page, -1)
 	require.NotEmpty(t, blocks)

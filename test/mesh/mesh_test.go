@@ -80,7 +80,7 @@ type step struct {
 }
 
 // policiesPage has commands that one of the steps runs.
-const policiesPage = "../../docs/mesh-policies.md"
+const policiesPage = "../../docs/mesh.md"
 
 func TestTwoClusters(t *testing.T) {
 	modes, o := []mode{tunnel}, options{}

@@ -8,7 +8,7 @@
 //
 // # Neighbours
 //
-// It tests install/ and the commands of docs/operations.md. test/box starts the containers.
+// It tests install/ and the commands of docs/kubernetes.md. test/box starts the containers.
 //
 // # Rules
 //

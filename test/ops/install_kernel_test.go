@@ -33,7 +33,7 @@ func TestTheShopRunsFromThePackages(t *testing.T) {
 
 // checkPackages installs BASE.deb and BASE.rpm in turn, runs the shop and the service from each, and removes it.
 func checkPackages(t *testing.T, base, versionPattern string) {
-	demo := fromPage(t, "docs/operations.md", "```sh test=TestTheShopRunsFromThePackages\n(.*)")[0]
+	demo := fromPage(t, "docs/kubernetes.md", "```sh test=TestTheShopRunsFromThePackages\n(.*)")[0]
 	testutils.Kernel(t, testutils.Tool("rpm"), testutils.Tool("systemctl"))
 	m := boot(t)
 	inTree(t, `cp "$0.deb" "$1/weir.deb"; cp "$0.rpm" "$1/weir.rpm"`, base, m.dir)

@@ -16,7 +16,7 @@ import (
 	"github.com/weirnet/weir/test/box"
 )
 
-// TestThePackage follows the command blocks of docs/operations.md.
+// TestThePackage follows the command blocks of docs/kubernetes.md and docs/node.md.
 func TestThePackage(t *testing.T) {
 	releases := box.Releases(t)
 	commit := releases[len(releases)-1]
@@ -29,7 +29,8 @@ func TestThePackage(t *testing.T) {
 		install/package.sh "$0/build/weir.deb" bin "$2"
 		mkdir "$0/former"; ln -s "$PWD"/bin/weir{,-proxy} "$1"/{real/weir-agent,weir-cni} "$0/former"
 		VERSION=0.0.1 install/package.sh "$0/former.deb" "$0/former" "$2"`, m.dir, former, manual)
-	blocks := fromPage(t, "docs/operations.md", "(?s)```sh test=TestThePackage\n(.*?)```")
+	const block = "(?s)```sh test=TestThePackage\n(.*?)```"
+	blocks := append(fromPage(t, "docs/kubernetes.md", block), fromPage(t, "docs/node.md", block)...)
 	require.Len(t, blocks, 6)
 	install, upgrade, remove, purge, logs, dump := blocks[0], blocks[1], blocks[2], blocks[3], blocks[4], blocks[5]
 	step := func(name string, f func(*testing.T)) {

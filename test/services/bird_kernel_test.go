@@ -110,7 +110,7 @@ func announceFlag(t *testing.T) string {
 	var values struct {
 		Agent struct{ Settings map[string]int }
 	}
-	require.NoError(t, yaml.UnmarshalStrict([]byte(pageBlocks(t, "bare-metal.md", "yaml test=TestBIRD")[0]), &values))
+	require.NoError(t, yaml.UnmarshalStrict([]byte(pageBlocks(t, "load-balancers.md", "yaml test=TestBIRD")[0]), &values))
 	return fmt.Sprint("--announce-table=", values.Agent.Settings["announce-table"])
 }
 
@@ -138,7 +138,7 @@ func (s *site) startBGP() {
 	}
 	config := routerConfig
 	for _, n := range []end{s.n1, s.n2} {
-		bird(n.ns, pageBlocks(s.T, "bare-metal.md", "text test=TestBIRD")[0])
+		bird(n.ns, pageBlocks(s.T, "load-balancers.md", "text test=TestBIRD")[0])
 		config += fmt.Sprintf(routerSession, n.addrs[0], "ipv4") + fmt.Sprintf(routerSession, n.addrs[1], "ipv6")
 	}
 	bird(s.Node(), config)

@@ -3,7 +3,7 @@
 //
 // Two nodes run with --kube-proxy-replacement=full, once with native routing and once with the
 // tunnel. Each check covers TCP and UDP in both families. One more node takes its Services from an
-// API server, in both modes. BIRD and, with the tag soak, MetalLB run as docs/bare-metal.md describes.
+// API server, in both modes. BIRD and, with the tag soak, MetalLB run as docs/load-balancers.md describes.
 //
 // # Neighbours
 //

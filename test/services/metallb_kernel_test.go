@@ -26,7 +26,7 @@ func TestMetalLB(t *testing.T) {
 	k.startBGP()
 	k.installMetalLB()
 	k.runMetalLB(k.Node(), "controller", "controller", "--webhook-mode=disabled")
-	pools := pageBlocks(t, "bare-metal.md", "yaml test=TestMetalLB")
+	pools := pageBlocks(t, "load-balancers.md", "yaml test=TestMetalLB")
 
 	k.step("layer 2", func() {
 		for _, n := range []end{k.n1, k.n2} {

@@ -187,7 +187,7 @@ func (k *speakerSite) speakerWarnings(node int) (text string) {
 	return text
 }
 
-// maintainNode follows docs/load-balancer-failures.md. The node has no backend, as after a drain.
+// maintainNode follows docs/load-balancers.md. The node has no backend, as after a drain.
 func (k *speakerSite) maintainNode() {
 	k.request(http.MethodPatch, apiServices+"/bgp", "metadata: {annotations: {service.cilium.io/forwarding-mode: dsr}}")
 	k.awaitWeir(owner, "service get default/bgp", "forwarding: direct")

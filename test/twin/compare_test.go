@@ -7,6 +7,7 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -151,7 +152,7 @@ func (d difference) replacesNodeAddress(by ...string) bool {
 // fromNodeSocket reports whether the socket hooks choose the backend.
 func (d difference) fromNodeSocket() bool { return d.client.isNode() && !d.mode.hasKubeProxy() }
 
-// intended has the differences of docs/plain-linux.md by their names there; nil: no scenario meets it.
+// intended has the differences of docs/services.md by their names there; nil: no scenario meets it.
 var intended = map[string]func(difference) bool{
 	"Less masquerading": func(d difference) bool { return d.replacesNodeAddress(clientAddress) },
 	"Forwarded clients": func(d difference) bool { return d.replacesNodeAddress(forwardedAddress) },
@@ -199,11 +200,14 @@ func (d difference) intention() string {
 }
 
 func TestTheManualListsExactlyTheIntendedDifferences(t *testing.T) {
-	page, err := os.ReadFile("../../docs/plain-linux.md")
+	page, err := os.ReadFile("../../docs/services.md")
 	require.NoError(t, err)
+	_, section, _ := strings.Cut(string(page), "\n## Differences from plain Linux\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+
 	var listed []string
-	for _, item := range regexp.MustCompile(`(?m)^- \*\*(.*?)\.\*\*`).FindAllSubmatch(page, -1) {
-		listed = append(listed, string(item[1]))
+	for _, item := range regexp.MustCompile(`(?m)^- \*\*(.*?)\.\*\*`).FindAllStringSubmatch(section, -1) {
+		listed = append(listed, item[1])
 	}
 	require.ElementsMatch(t, slices.Collect(maps.Keys(intended)), listed)
 }

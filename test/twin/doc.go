@@ -3,7 +3,7 @@
 // An expectation that we wrote finds only the faults that we thought of. So seeded scenarios run on
 // one cluster with the plugin ptp, plain routes and the real kube-proxy, and at the same time on a
 // cluster for each mode of Weir. All have the same addresses and watch the same API server. What
-// works on plain Linux must work alike with Weir, but for the differences that docs/plain-linux.md lists.
+// works on plain Linux must work alike with Weir, but for the differences that docs/services.md lists.
 //
 // A round plays many scenarios side by side, so that they share the waits for changed objects:
 //

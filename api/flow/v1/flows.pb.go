@@ -102,7 +102,7 @@ func (x *GetHistoryRequest) GetOnlyDenied() bool {
 
 type GetHistoryResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Text          []byte                 `protobuf:"bytes,1,opt,name=text,proto3" json:"text,omitempty"` // the next part of the file that docs/history.md describes, unpacked
+	Text          []byte                 `protobuf:"bytes,1,opt,name=text,proto3" json:"text,omitempty"` // the next part of the file that docs/flows.md describes, unpacked
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -268,7 +268,7 @@ and Argo CD also runs it when an Application is deleted without its resources.
 {{- end }}
 {{- if include "weir.loadBalancer" . }}
 {{- if or (include "weir.chained" .) (not (int .Values.operator.replicas)) }}
-{{- fail "loadBalancer.enabled needs the operator, and Weir as the cluster's network; turn it off, or see https://weirnet.github.io/weir/bare-metal/#layer-2-with-metallb for MetalLB" }}
+{{- fail "loadBalancer.enabled needs the operator, and Weir as the cluster's network; turn it off, or see https://weirnet.github.io/weir/load-balancers/#layer-2-with-metallb for MetalLB" }}
 {{- end }}
 {{- $_ := set $settings "speaker" true }}
 {{- end }}

@@ -135,7 +135,7 @@ func (a *Adopter) attach(ctx context.Context, r creator.Request) error {
 			Code:    CodeWithoutAdd,
 			Subject: pod,
 			Text:    fmt.Sprintf("pod %s started without a call of weir-cni, so no policy applied to it until the agent found it", pod),
-			Next:    "if all new pods do so, follow the warning cni-folders; without it, the runtime ignores Weir's drop-in; see https://weirnet.github.io/weir/chained-reference/#how-new-pods-reach-weir",
+			Next:    "if all new pods do so, follow the warning cni-folders; without it, the runtime ignores Weir's drop-in; see https://weirnet.github.io/weir/chained/#how-new-pods-reach-weir",
 		}, func() bool { return !e.Row().State.Alive() })
 	}
 	return nil

@@ -187,7 +187,7 @@ func (w *MasqueradeWatcher) apply(ctx context.Context, enforces, peerEnforces bo
 	warning := health.Warning{
 		Code: code,
 		Text: "kube-proxy masquerades the connections of pods to cluster IPs, ",
-		Next: "turn its masqueradeAll off and check its clusterCIDR, or see https://weirnet.github.io/weir/chained-reference/#if-kube-proxy-masquerades-pods",
+		Next: "turn its masqueradeAll off and check its clusterCIDR, or see https://weirnet.github.io/weir/chained/#if-kube-proxy-masquerades-pods",
 	}
 	switch {
 	case !masquerades:

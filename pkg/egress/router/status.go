@@ -16,9 +16,9 @@ import (
 const (
 	code      = "egress-gateway"
 	codeSweep = "egress-connections"
-	manual    = "https://weirnet.github.io/weir/egress-reference/#failures"
+	manual    = "https://weirnet.github.io/weir/egress/#failures"
 
-	sourceManual = "https://weirnet.github.io/weir/egress-reference/#the-default-source-address"
+	sourceManual = "https://weirnet.github.io/weir/egress/#the-default-source-address"
 )
 
 // Status returns what this node has put in force.

@@ -66,7 +66,7 @@ func (e *Exits) Ensure(ctx context.Context, s Settings) (r upkeep.Result, err er
 		r.Warnings = []health.Warning{{
 			Code: Code,
 			Text: fmt.Sprintf("outside-traffic is %s, but all packets pass the node's stack, because %s", s.Mode, found.cause),
-			Next: found.remedy + ", or set outside-traffic to stack; see https://weirnet.github.io/weir/outside-traffic/#when-a-node-keeps-to-the-stack",
+			Next: found.remedy + ", or set outside-traffic to stack; see https://weirnet.github.io/weir/services/#when-a-node-keeps-to-the-stack",
 		}}
 		return r, e.stop(s)
 	}

@@ -104,7 +104,7 @@ func (t *translator) unsupported(path, why string) {
 	t.refuse(path, diagnosis.Parts{
 		Kind:  diagnosis.Unsupported,
 		Cause: calico.NotSupported + ": " + why,
-		Fix:   "see https://weirnet.github.io/weir/calico/#limits",
+		Fix:   "see https://weirnet.github.io/weir/testing/#limits",
 	})
 }
 

@@ -68,5 +68,5 @@ func (a Answer) resolverCondition() string {
 		return ""
 	}
 	return fmt.Sprintf("this holds only if the pod's resolver is inside the cluster or among dns-servers, because %s does not name it; "+
-		"see https://weirnet.github.io/weir/dns/#which-servers-count", open.Rule)
+		"see https://weirnet.github.io/weir/l7/#which-servers-count", open.Rule)
 }

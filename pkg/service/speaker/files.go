@@ -38,7 +38,7 @@ type Served struct {
 }
 
 // EgressManual explains the warnings about an EgressGroup.
-const EgressManual = "https://weirnet.github.io/weir/egress-failover/#the-choice-of-the-gateway"
+const EgressManual = "https://weirnet.github.io/weir/egress/#the-choice-of-the-gateway"
 
 // EgressGroup is egress traffic that leaves through one of its candidates at a time.
 type EgressGroup struct {

@@ -19,7 +19,7 @@ var (
 	lostAPeer   = Health{Unconfirmed: true}
 )
 
-// The rows are those of docs/load-balancer-failures.md. A rival announces the address; nil: nobody says so.
+// The rows are those of docs/load-balancers.md. A rival announces the address; nil: nobody says so.
 func TestANodeGivesWayOnlyToOneThatServesTheAddress(t *testing.T) {
 	type outcome struct {
 		heldL2  Decision // for an address that it answers

@@ -1,4 +1,4 @@
-// MetalLB, for the test of docs/bare-metal.md. The libraries of Kubernetes and those below them have the versions that
+// MetalLB, for the test of docs/load-balancers.md. The libraries of Kubernetes and those below them have the versions that
 // Weir uses, two of them by replacement: so they are compiled only once.
 module github.com/weirnet/weir/test/kube/metallb
 
