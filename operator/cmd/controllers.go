@@ -80,14 +80,13 @@ func (o *operator) controllers(ctx context.Context, client *k8s.Client) {
 	}
 	group.Go(func() { o.importPeers(ctx, client) })
 	caches := client.Caches(ctx, &group)
-	nodes := caches.Agents
-	allocator := ipam.New(ctx, &group, client, nodes)
+	allocator := ipam.New(ctx, &group, client, caches)
 	run("ipam", glance, func(ctx context.Context) error {
-		all, _ := nodes.All() // Sync returns the error
+		all, _ := caches.Agents.Shared() // Sync returns the error
 		o.metrics.waiting.Set(float64(len(ipam.Waiting(all))))
 		return allocator.Sync(ctx)
 	})
-	enforced := status.NewEnforced(ctx, &group, client, nodes)
+	enforced := status.NewEnforced(ctx, &group, client, caches)
 	if o.audit {
 		enforced.AuditExcept(o.enforced)
 	}

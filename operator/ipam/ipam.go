@@ -1,6 +1,7 @@
 package ipam
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -8,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -22,7 +22,7 @@ const retryAfter = 30 * time.Second
 // Allocator is the controller.
 type Allocator struct {
 	client *k8s.Client
-	nodes  *k8s.Cache[v1alpha1.WeirNode]
+	caches k8s.Caches
 	pools  *k8s.Cache[v1alpha1.WeirPool]
 
 	tried   []string // resource versions of the waiting nodes and the pools
@@ -30,18 +30,18 @@ type Allocator struct {
 }
 
 // New starts a cache in the group.
-func New(ctx context.Context, group *sync.WaitGroup, c *k8s.Client, nodes *k8s.Cache[v1alpha1.WeirNode]) *Allocator {
-	return &Allocator{client: c, nodes: nodes, pools: c.Own().Pools.Cache(ctx, group)}
+func New(ctx context.Context, group *sync.WaitGroup, c *k8s.Client, shared k8s.Caches) *Allocator {
+	return &Allocator{client: c, caches: shared, pools: c.Own().Pools.Cache(ctx, group)}
 }
 
 // Waiting returns the nodes that wait for prefixes.
-func Waiting(nodes []v1alpha1.WeirNode) []v1alpha1.WeirNode {
-	return slices.DeleteFunc(nodes, func(n v1alpha1.WeirNode) bool { return n.Spec.Pool == "" || len(n.Status.PodCIDRs) > 0 })
+func Waiting(nodes []*v1alpha1.WeirNode) []*v1alpha1.WeirNode {
+	return slices.DeleteFunc(nodes, func(n *v1alpha1.WeirNode) bool { return n.Spec.Pool == "" || len(n.Status.PodCIDRs) > 0 })
 }
 
 // Sync takes the next step for each waiting node. It sends no request if nothing has changed.
 func (a *Allocator) Sync(ctx context.Context) error {
-	nodes, errNodes := a.nodes.All()
+	nodes, errNodes := a.caches.Agents.Shared()
 	pools, errPools := a.pools.All()
 	var versions []string
 	for _, n := range Waiting(nodes) {
@@ -54,6 +54,10 @@ func (a *Allocator) Sync(ctx context.Context) error {
 		versions = append(versions, p.ResourceVersion)
 	}
 	if slices.Sort(versions); slices.Equal(versions, a.tried) && time.Since(a.triedAt) < retryAfter {
+		return nil
+	}
+	if slices.Equal(versions, a.tried) && a.keepTheirProblems(ctx) {
+		a.triedAt = time.Now()
 		return nil
 	}
 	settled, err := a.round(ctx)
@@ -95,14 +99,13 @@ func (a *Allocator) round(ctx context.Context) (settled bool, err error) {
 	return settled && err == nil, err
 }
 
-type node struct {
-	metav1.ObjectMeta `json:"metadata"`
-	Spec              struct {
-		PodCIDRs []string `json:"podCIDRs"`
-	} `json:"spec"`
-	Status struct {
-		Addresses []corev1.NodeAddress `json:"addresses"`
-	} `json:"status"`
+// objects are the input of a plan, from lists or from the caches.
+type objects struct {
+	agents   []v1alpha1.WeirNode
+	claims   []v1alpha1.WeirClaim
+	pools    []v1alpha1.WeirPool
+	nodes    []k8s.CachedNode
+	services []networkingv1.ServiceCIDR
 }
 
 // read lists the claims after the WeirNodes, on which both the plan and operator/gc rely.
@@ -111,48 +114,77 @@ func (a *Allocator) read(ctx context.Context) (s State, byName map[string]v1alph
 	agents, errAgents := own.Nodes.List(ctx)
 	claims, errClaims := own.Claims.List(ctx)
 	pools, errPools := own.Pools.List(ctx)
-	nodes, errNodes := k8s.At[node](a.client, "/api/v1/nodes").List(ctx)
-	services, err := k8s.At[networkingv1.ServiceCIDR](a.client, "/apis/networking.k8s.io/v1/servicecidrs").List(ctx)
-	if k8s.NotFound(err) { // before Kubernetes 1.33
-		err = nil
-	}
-	if err = errors.Join(errAgents, errClaims, errPools, errNodes, err); err != nil {
+	errBehind := a.caches.Nodes.CatchUp(ctx) // a list of Nodes is many times larger than the others
+	nodes, errNodes := a.caches.Nodes.All()
+	services, err := a.serviceCIDRs(ctx)
+	if err = errors.Join(errAgents, errClaims, errPools, cmp.Or(errBehind, errNodes), err); err != nil {
 		return s, nil, err
 	}
+	s, byName = objects{agents: agents, claims: claims, pools: pools, nodes: nodes, services: services}.state()
+	return s, byName, nil
+}
+
+func (a *Allocator) serviceCIDRs(ctx context.Context) ([]networkingv1.ServiceCIDR, error) {
+	all, err := k8s.At[networkingv1.ServiceCIDR](a.client, "/apis/networking.k8s.io/v1/servicecidrs").List(ctx)
+	if k8s.NotFound(err) { // before Kubernetes 1.33
+		return nil, nil
+	}
+	return all, err
+}
+
+// keepTheirProblems reports whether the caches show that each waiting node has the problem that its status names.
+func (a *Allocator) keepTheirProblems(ctx context.Context) bool {
+	agents, errAgents := a.caches.Agents.All()
+	claims, errClaims := a.caches.Claims.All()
+	pools, errPools := a.pools.All()
+	nodes, errNodes := a.caches.Nodes.All()
+	services, err := a.serviceCIDRs(ctx)
+	if errors.Join(errAgents, errClaims, errPools, errNodes, err) != nil {
+		return false
+	}
+
+	slices.SortFunc(agents, func(a, b v1alpha1.WeirNode) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(claims, func(a, b v1alpha1.WeirClaim) int { return cmp.Compare(a.Name, b.Name) })
+	state, byName := objects{agents: agents, claims: claims, pools: pools, nodes: nodes, services: services}.state()
+	return !slices.ContainsFunc(Plan(state), func(s Step) bool { return s.Problem == "" || s.Problem != byName[s.Node].Status.Problem })
+}
+
+func (o objects) state() (s State, byName map[string]v1alpha1.WeirNode) {
+	slices.SortFunc(o.nodes, func(a, b k8s.CachedNode) int { return cmp.Compare(a.Name, b.Name) }) // a problem names the first one
 	s.Pools, byName = map[string][]Range{}, map[string]v1alpha1.WeirNode{}
-	for _, p := range pools {
+	for _, p := range o.pools {
 		for _, r := range []*v1alpha1.Range{p.Spec.IPv4, p.Spec.IPv6} {
 			if r != nil {
 				s.Pools[p.Name] = append(s.Pools[p.Name], Range{CIDRs: v1alpha1.Prefixes(r.CIDRs), MaskSize: int(r.MaskSize)})
 			}
 		}
 	}
-	for _, c := range claims {
+	for _, c := range o.claims {
 		if p, ok := c.Prefix(); ok {
 			s.Claims = append(s.Claims, Claim{Prefix: p, Holder: c.Spec.Holder, Expiring: c.Expiring})
 		}
 	}
-	for _, c := range services {
+	for _, c := range o.services {
 		for _, p := range v1alpha1.Prefixes(c.Spec.CIDRs) {
 			s.Reserved = append(s.Reserved, Reserved{Prefix: p, What: "the ServiceCIDR " + c.Name})
 		}
 	}
-	for _, n := range agents {
+	for _, n := range o.agents {
 		planned := Node{Name: n.Name, Pool: n.Spec.Pool, Granted: v1alpha1.Prefixes(n.Status.PodCIDRs)}
 		if n.Spec.Pool != "" { // without a pool nothing limits the agent's word, so its Node counts
 			byName[n.Name], planned.Uses = n, v1alpha1.Prefixes(n.Spec.PodCIDRs)
 		}
 		s.Nodes = append(s.Nodes, planned)
 	}
-	for _, n := range nodes {
+	for _, n := range o.nodes {
 		if _, ours := byName[n.Name]; !ours {
-			s.Nodes = append(s.Nodes, Node{Name: n.Name, Uses: v1alpha1.Prefixes(n.Spec.PodCIDRs)})
+			s.Nodes = append(s.Nodes, Node{Name: n.Name, Uses: v1alpha1.Prefixes(n.PodCIDRs)})
 		}
-		for _, text := range n.Status.Addresses {
+		for _, text := range n.Addresses {
 			if addr, err := netip.ParseAddr(text.Address); err == nil {
 				s.Reserved = append(s.Reserved, Reserved{Prefix: netip.PrefixFrom(addr, addr.BitLen()), What: "an address of the Node " + n.Name})
 			}
 		}
 	}
-	return s, byName, nil
+	return s, byName
 }

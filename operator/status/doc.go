@@ -19,6 +19,9 @@
 // each other busy. An Event's name is a hash of object and message, so replicas make it
 // only once.
 //
+// Agents report only the versions of which k8s.BeginsRollout is true. So one policy costs one write
+// for each node, however often its status changes.
+//
 // # Try it
 //
 //	kubectl get ciliumnetworkpolicies

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -42,10 +43,17 @@ type policy struct {
 	Status            struct {
 		Conditions []metav1.Condition `json:"conditions"`
 	} `json:"status"`
+
+	isForHosts bool // in the cache, which has no rules
 }
 
-type node struct {
-	metav1.ObjectMeta `json:"metadata"`
+func withoutRules(p *policy) policy {
+	return policy{
+		TypeMeta:   p.TypeMeta,
+		ObjectMeta: metav1.ObjectMeta{Namespace: p.Namespace, Name: p.Name, UID: p.UID, ResourceVersion: p.ResourceVersion, Generation: p.Generation},
+		Status:     p.Status,
+		isForHosts: p.key() == v1alpha1.HostPolicies,
+	}
 }
 
 type followed struct {
@@ -62,19 +70,21 @@ type rollout struct {
 // Enforced keeps the condition Enforced, which counts the nodes that have a policy in force.
 type Enforced struct {
 	nodes    *k8s.Cache[v1alpha1.WeirNode]
-	machines *k8s.Cache[node]
+	machines *k8s.Cache[k8s.CachedNode]
 	kinds    []followed
 	rollouts map[string]*rollout // by UID and generation
+	reported map[string]string   // by kind, a resource version that every running agent will report
+	settled  string              // the state of the last Sync that left nothing to do
 
 	except     func() []string // see AuditExcept; nil: all is enforced
 	namespaces []string        // its answer for the present Sync
 }
 
 // NewEnforced starts the caches in the group.
-func NewEnforced(ctx context.Context, group *sync.WaitGroup, c *k8s.Client, nodes *k8s.Cache[v1alpha1.WeirNode]) *Enforced {
-	e := &Enforced{nodes: nodes, machines: k8s.At[node](c, "/api/v1/nodes").Cache(ctx, group)}
+func NewEnforced(ctx context.Context, group *sync.WaitGroup, c *k8s.Client, shared k8s.Caches) *Enforced {
+	e := &Enforced{nodes: shared.Agents, machines: shared.Nodes, reported: map[string]string{}}
 	for _, r := range withEnforced(c) {
-		e.kinds = append(e.kinds, followed{r, r.Cache(ctx, group)})
+		e.kinds = append(e.kinds, followed{r, k8s.Reduced(ctx, group, r, withoutRules)})
 	}
 	return e
 }
@@ -100,49 +110,104 @@ func (e *Enforced) Sync(ctx context.Context) error {
 	if !e.nodes.Listed() || !e.machines.Listed() {
 		return nil
 	}
+	if e.except != nil {
+		e.namespaces = e.except()
+	}
+	state := e.state()
+	if state == e.settled {
+		return nil
+	}
 	nodes, err := e.presentNodes()
 	if err != nil {
 		return err
 	}
-	if e.except != nil {
-		e.namespaces = e.except()
-	}
+	e.settled = state
 	before, errs := e.rollouts, []error{}
 	e.rollouts = map[string]*rollout{}
 	withdrawn, closedOn := withdrawnBy(nodes), closedBy(nodes)
 	for _, k := range e.kinds {
-		policies, err := k.cache.All()
+		policies, err := k.cache.Shared()
 		errs = append(errs, k8s.IgnoreRace(err)) // a cluster needs no CRDs
 		for _, p := range policies {
+			if k8s.BeginsRollout(p.Generation, p.Status.Conditions) {
+				e.noteReported(p.Kind, p.ResourceVersion)
+			}
+		}
+		for _, p := range policies {
 			if len(nodes) == 0 {
-				errs = append(errs, clearEnforced(ctx, k.Resource, p))
+				errs = append(errs, clearEnforced(ctx, k.Resource, *p))
 				continue
 			}
-			key := fmt.Sprint(p.UID, p.Generation)
+			key := string(p.UID) + strconv.FormatInt(p.Generation, 10)
 			// True outlasts a new node, because its agent reads all policies before it connects a pod.
-			staysTrue := p.condition("Enforced") == metav1.ConditionTrue && !e.audits(&p) && !withdrawn(p.scope()) && len(closedOn(&p)) == 0
+			staysTrue := p.condition("Enforced") == metav1.ConditionTrue && !e.audits(p) && !withdrawn(p.scope()) && len(closedOn(p)) == 0
 			if p.condition("Valid") == "" || staysTrue || e.rollouts[key] != nil {
 				continue
 			}
 			r := cmp.Or(before[key], &rollout{version: p.ResourceVersion})
 			e.rollouts[key] = r
-			c := e.judge(&p, r, nodes, closedOn(&p))
-			conditions := slices.Clone(p.Status.Conditions)
-			if meta.SetStatusCondition(&conditions, c) && (c.Status == metav1.ConditionTrue || time.Since(r.written) >= progressEvery) {
-				r.written = time.Now()
-				_, err := k.Patch(ctx, p, "status", map[string]any{"conditions": conditions})
-				errs = append(errs, k8s.IgnoreRace(err))
-			}
+			errs = append(errs, k8s.IgnoreRace(e.write(ctx, k, p, r, e.judge(p, r, nodes, closedOn(p)))))
 		}
 	}
-	return errors.Join(errs...)
+	if err = errors.Join(errs...); err != nil {
+		e.settled = ""
+	}
+	return err
+}
+
+// state returns a text that changes with all that Sync reads.
+func (e *Enforced) state() string {
+	revision := e.nodes.Revision() + e.machines.Revision()
+	for _, k := range e.kinds {
+		revision += k.cache.Revision()
+	}
+	return fmt.Sprint(revision, e.namespaces)
+}
+
+func (e *Enforced) noteReported(kind, version string) {
+	if !isAtLeast(e.reported[kind], version) {
+		e.reported[kind] = version
+	}
+}
+
+// write gives a policy its condition, unless that would only repeat the progress too soon.
+func (e *Enforced) write(ctx context.Context, k followed, p *policy, r *rollout, c metav1.Condition) error {
+	conditions := slices.Clone(p.Status.Conditions)
+
+	// Agents do not report a version that has this condition, and a new leader may know no other.
+	// Its removal makes a version that they do report, and that serves for all policies of the kind.
+	if c.Reason == reasonNodesLag && !isAtLeast(e.reported[p.Kind], r.version) {
+		meta.RemoveStatusCondition(&conditions, c.Type)
+		stored, err := k.Patch(ctx, *p, "status", map[string]any{"conditions": conditions})
+		if err == nil {
+			e.noteReported(p.Kind, stored.ResourceVersion)
+		}
+		return err
+	}
+
+	if !meta.SetStatusCondition(&conditions, c) {
+		return nil
+	}
+	if c.Status != metav1.ConditionTrue && time.Since(r.written) < progressEvery {
+		e.settled = ""
+		return nil
+	}
+	r.written = time.Now()
+	_, err := k.Patch(ctx, *p, "status", map[string]any{"conditions": conditions})
+	return err
+}
+
+// isAtLeast is false if either text is no resource version.
+func isAtLeast(version, least string) bool {
+	order, err := resourceversion.CompareResourceVersion(version, least)
+	return err == nil && order >= 0
 }
 
 // presentNodes returns the WeirNodes without those of deleted Nodes, which stay for some minutes.
 // If the Nodes cannot be read, it returns all.
 func (e *Enforced) presentNodes() ([]v1alpha1.WeirNode, error) {
 	nodes, err := e.nodes.All()
-	machines, unread := e.machines.All()
+	machines, unread := e.machines.Shared()
 	if unread != nil || len(machines) == 0 {
 		return nodes, err
 	}
@@ -219,6 +284,9 @@ func withdrawnBy(nodes []v1alpha1.WeirNode) func(scope) bool {
 
 // key returns the key of a WeirNode's spec.policies that tells of this policy.
 func (p *policy) key() string {
+	if p.isForHosts {
+		return v1alpha1.HostPolicies
+	}
 	rules, _ := p.Specs.([]any)
 	for _, rule := range slices.Concat(rules, []any{p.Spec}) {
 		if fields, _ := rule.(map[string]any); fields["nodeSelector"] != nil {
@@ -239,7 +307,7 @@ func (p *policy) condition(name string) metav1.ConditionStatus {
 func (r *rollout) progress(s scope, nodes []v1alpha1.WeirNode) metav1.Condition {
 	var late []string
 	for _, n := range nodes {
-		if order, err := resourceversion.CompareResourceVersion(s.versionOn(&n), r.version); err != nil || order < 0 {
+		if !isAtLeast(s.versionOn(&n), r.version) {
 			late = append(late, n.Name)
 		}
 	}

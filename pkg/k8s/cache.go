@@ -262,7 +262,9 @@ func (f cacheFiller[T, V]) list(ctx context.Context) (version string, err error)
 
 	c.locked(func() {
 		c.listsEnded++
-		c.changes++
+		if err == nil || c.err == nil || err.Error() != c.err.Error() { // a missing CRD is asked for again and again
+			c.changes++
+		}
 		c.version, c.err = version, err
 		if err == nil {
 			c.replace(listed)

@@ -66,6 +66,8 @@ type metadata struct {
 	Labels          map[string]string       `json:"labels,omitempty"`
 	Annotations     map[string]string       `json:"annotations,omitempty"`
 	Owners          []metav1.OwnerReference `json:"ownerReferences,omitempty"`
+
+	beginsRollout bool // see BeginsRollout
 }
 
 func (m metadata) key() string { return strings.TrimPrefix(m.Namespace+"/"+m.Name, "/") }
@@ -89,6 +91,7 @@ func (k kind) read(version string, object []byte) (metadata, string, error) {
 			out[name] = value
 		}
 		delete(out, "status")
+		m.beginsRollout = k.info().HasStatus && beginsRollout(all)
 	} else if err == nil {
 		out, err = k.trim(object)
 	}

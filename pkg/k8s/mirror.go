@@ -61,6 +61,10 @@ type Mirror struct {
 	answerTime time.Duration             // of the last probe
 	granted    map[string][]netip.Prefix // to Nodes, from pools
 	pooled     map[string][]netip.Prefix // that the agents of these Nodes say they use
+
+	// These spare a Node that joins the decoding of all others.
+	parsedGrants map[string]grant
+	mergedNodes  map[string]mergedNode
 }
 
 // reflection is the mirror's state of one kind.
@@ -69,7 +73,7 @@ type reflection struct {
 	*kindRecord
 	objects map[string]string // as in source.Kind
 	shown   map[string]string // a copy of objects for readers; nil: it must be made anew
-	last    string            // resource version of the list or of the last event; bookmarks do not count
+	last    string            // resource version of the list, or of the last event that began a rollout
 	known   bool              // the kind does not hold back the start any more
 	unread  trouble
 
@@ -107,6 +111,7 @@ func (t *trouble) set(err error) {
 // New reads the record of the last agent, and sends no request.
 func New(cfg Config) *Mirror {
 	m := &Mirror{cfg: cfg, synced: make(chan struct{}), listed: make(chan struct{}), unstored: make(chan struct{}, 1), nextSession: make(chan struct{})}
+	m.parsedGrants, m.mergedNodes = map[string]grant{}, map[string]mergedNode{}
 	m.record = load[record](cfg.DataDir, recordFile, cfg.Logger)
 	former := m.record.Kinds
 	m.record.Kinds = map[string]*kindRecord{}
@@ -354,7 +359,11 @@ func (m *Mirror) apply(r *reflection, event string, meta metadata, text string) 
 	key := meta.key()
 	old, existed := r.objects[key]
 	_, held := r.Missing[key]
-	if r.last = meta.ResourceVersion; event != "DELETED" && old == text && !held && m.versionOf(r) == "" {
+	reported := m.versionOf(r)
+	if event != "DELETED" && meta.beginsRollout {
+		r.last = meta.ResourceVersion
+	}
+	if event != "DELETED" && old == text && !held && m.versionOf(r) == reported {
 		return
 	}
 	now := &text

@@ -46,6 +46,34 @@ func (c *Client) putNode(ctx context.Context, name string, change func(*v1alpha1
 	return nodes.Update(ctx, n)
 }
 
+// nodeWriter writes the spec of one WeirNode. It updates its own last version, so it reads only if that fails.
+type nodeWriter struct {
+	client *Client
+	name   string
+
+	last       v1alpha1.WeirNode
+	isWritable bool // last is known, and the CRD was new enough for a write
+}
+
+// write stores a spec. If that has not changed, it checks the stored one.
+func (w *nodeWriter) write(ctx context.Context, spec v1alpha1.NodeSpec) (n v1alpha1.WeirNode, err error) {
+	defer func() {
+		w.last = n
+		w.isWritable = w.isWritable && err == nil
+	}()
+
+	if w.isWritable && !reflect.DeepEqual(w.last.Spec, spec) {
+		w.last.Spec = spec
+		if n, err = w.client.Own().Nodes.Update(ctx, w.last); !Conflict(err) && !NotFound(err) {
+			return n, err
+		}
+	}
+	return w.client.putNode(ctx, w.name, func(s *v1alpha1.NodeSpec) {
+		w.isWritable = w.isWritable || !reflect.DeepEqual(*s, spec) // putNode checks the CRD before it writes
+		*s = spec
+	})
+}
+
 // poolPrefixes asks for prefixes of a pool, and returns them if the operator has granted them.
 func (c *Client) poolPrefixes(ctx context.Context, name, pool string, last []netip.Prefix) ([]netip.Prefix, error) {
 	n, err := c.putNode(ctx, name, func(s *v1alpha1.NodeSpec) { s.Pool, s.PodCIDRs = pool, v1alpha1.Texts(last) })
@@ -83,6 +111,7 @@ func (c *Client) checkUntaken(ctx context.Context, name string, prefixes []netip
 // Announce keeps the WeirNode of this agent until ctx ends. enforced returns its spec.policies.
 // It fails if the node has no grant, and another node gets its prefixes.
 func (c *Client) Announce(ctx context.Context, name, pool string, prefixes []netip.Prefix, enforced func() map[string]string, warnings *health.Registry) error {
+	writer := nodeWriter{client: c, name: name}
 	var written map[string]string
 	var at time.Time
 	recheck := recheckEvery
@@ -94,7 +123,7 @@ func (c *Client) Announce(ctx context.Context, name, pool string, prefixes []net
 		if maps.Equal(spec.Policies, written) && time.Since(at) < recheck {
 			continue
 		}
-		n, err := c.putNode(ctx, name, func(s *v1alpha1.NodeSpec) { *s = spec })
+		n, err := writer.write(ctx, spec)
 		if err == nil && pool != "" && len(n.Status.PodCIDRs) == 0 {
 			if err := c.checkUntaken(ctx, name, prefixes); errors.Is(err, errTaken) {
 				return err
@@ -130,24 +159,52 @@ type pooledNode struct {
 	Status struct{ PodCIDRs []string }
 }
 
+// grant is what the text of a WeirNode says of its pool.
+type grant struct {
+	text          string
+	hasPool       bool
+	granted, used []netip.Prefix
+}
+
+func parseGrant(text string) grant {
+	var n pooledNode
+	if json.Unmarshal([]byte(text), &n) != nil {
+		return grant{text: text}
+	}
+	return grant{text: text, hasPool: n.Spec.Pool != "", granted: v1alpha1.Prefixes(n.Status.PodCIDRs), used: v1alpha1.Prefixes(n.Spec.PodCIDRs)}
+}
+
+// mergedNode is the text of a Node before and after it has got its granted prefixes.
+type mergedNode struct {
+	text, merged string
+	granted      []netip.Prefix
+}
+
 // usePoolPrefixes replaces the spec of each Node whose WeirNode names a pool. A Node keeps its
 // prefixes while its WeirNode is lost or waits, as after a restored backup, unless another gets them.
 // Until its first grant it keeps its own spec.podCIDRs in the same way, unless its agent uses others.
 func (m *Mirror) usePoolPrefixes(nodes map[string]string) {
 	granted, uses := map[string][]netip.Prefix{}, map[string][]netip.Prefix{}
 	var all []netip.Prefix
-	for name, text := range m.kind(weirNodes.name).objects {
-		var n pooledNode
-		if json.Unmarshal([]byte(text), &n) != nil || n.Spec.Pool == "" {
+	pooled := m.kind(weirNodes.name).objects
+	maps.DeleteFunc(m.parsedGrants, func(name string, g grant) bool { return pooled[name] != g.text })
+	maps.DeleteFunc(m.mergedNodes, func(name string, _ mergedNode) bool { return nodes[name] == "" })
+	for name, text := range pooled {
+		g, isParsed := m.parsedGrants[name]
+		if !isParsed {
+			g = parseGrant(text)
+			m.parsedGrants[name] = g
+		}
+		if !g.hasPool {
 			delete(m.granted, name)
 			continue
 		}
-		granted[name], uses[name] = v1alpha1.Prefixes(n.Status.PodCIDRs), v1alpha1.Prefixes(n.Spec.PodCIDRs)
+		granted[name], uses[name] = g.granted, g.used
 		all = append(all, granted[name]...)
 	}
 	for name, former := range m.granted {
 		if len(granted[name]) == 0 && nodes[name] != "" {
-			granted[name] = slices.DeleteFunc(former, func(p netip.Prefix) bool { return slices.ContainsFunc(all, p.Overlaps) })
+			granted[name] = slices.DeleteFunc(slices.Clone(former), func(p netip.Prefix) bool { return slices.ContainsFunc(all, p.Overlaps) })
 		}
 	}
 	m.granted, m.pooled = granted, uses
@@ -160,6 +217,20 @@ func (m *Mirror) usePoolPrefixes(nodes map[string]string) {
 
 // withPoolPrefixes returns the text of a Node under the grants that usePoolPrefixes has found.
 func (m *Mirror) withPoolPrefixes(name, text string) string {
+	prefixes := m.granted[name]
+	if len(prefixes) == 0 { // then the result depends on the other nodes
+		return m.mergePoolPrefixes(name, text)
+	}
+
+	n := m.mergedNodes[name]
+	if n.text != text || !slices.Equal(n.granted, prefixes) {
+		n = mergedNode{text, m.mergePoolPrefixes(name, text), prefixes}
+		m.mergedNodes[name] = n
+	}
+	return n.merged
+}
+
+func (m *Mirror) mergePoolPrefixes(name, text string) string {
 	var object map[string]json.RawMessage
 	prefixes, known := m.granted[name]
 	if !known || json.Unmarshal([]byte(text), &object) != nil {
