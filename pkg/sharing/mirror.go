@@ -138,6 +138,7 @@ func (s *Sharing) set(resource string, r *remote) {
 	if old != nil && old.labels != nil && !s.refused[resource] && !old.outdated {
 		told = old.addrs
 	}
+	s.located.replace(old, r)
 	delete(s.remotes, resource)
 	delete(s.waiting, resource)
 	delete(s.refused, resource)
@@ -265,7 +266,7 @@ func (p places) allow(node string, a netip.Addr) bool {
 // anyNode owns a prefix that several Node objects have. pkg/node/cluster warns of it.
 const anyNode = "*"
 
-// readNodes checks all endpoints again if the nodes' addresses or prefixes have changed. The
+// readNodes checks those endpoints again that a changed address or prefix of a node concerns. The
 // channel closes at the next change of a node's network.
 func (s *Sharing) readNodes() <-chan struct{} {
 	txn := s.cfg.Tables.DB.ReadTxn()
@@ -301,16 +302,16 @@ func (s *Sharing) readNodes() <-chan struct{} {
 	}
 	slices.Sort(now.bits)
 	slices.Reverse(now.bits)
+	movedNodes, movedPrefixes := now.changesSince(s.places) // nobody else writes them
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	before := s.places
 	s.places = now
-	if maps.Equal(now.owners, before.owners) && maps.Equal(now.further, before.further) && maps.Equal(now.bound, before.bound) && maps.EqualFunc(now.peers, before.peers, samePrefixes) {
+	if len(movedNodes)+len(movedPrefixes) == 0 {
 		return changed
 	}
 	wait.Signal(s.publisher.wake)
-	for resource, r := range maps.Clone(s.remotes) {
-		if s.refuses(r) != s.refused[resource] {
+	for r := range s.located.find(movedNodes, movedPrefixes) {
+		if resource := resourceOf(store.Key{Node: r.node.Value(), Address: r.addrs[0]}); s.refuses(r) != s.refused[resource] {
 			s.set(resource, new(*r))
 		}
 	}

@@ -99,6 +99,8 @@ type Sharing struct {
 
 	relabelled map[string]*relabelling // by resource; each has a remote
 	urgent     map[string]urgentSet    // by name
+
+	located locator // has all remotes
 }
 
 // New makes the cache take its numbers from the store. It starts nothing.

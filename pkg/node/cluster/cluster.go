@@ -270,7 +270,9 @@ func (c *Cluster) publishToIPCache(now map[netip.Prefix]ipcache.Metadata, podCID
 		}
 	}
 	for p, m := range now {
-		c.book.UpsertMetadata(p, ipcache.SourceGenerated, owner, m)
+		if told, ok := c.unknown[p]; !ok || told.Identity != m.Identity || told.Forwarded != m.Forwarded { // none has labels
+			c.book.UpsertMetadata(p, ipcache.SourceGenerated, owner, m)
+		}
 	}
 	for p := range c.unknown {
 		if _, stays := now[p]; !stays {

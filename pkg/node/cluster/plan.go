@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"sync"
 
 	"github.com/weirnet/weir/pkg/datapath/link"
 	"github.com/weirnet/weir/pkg/datapath/route"
@@ -92,15 +93,16 @@ func (s Settings) plan(rows []*workload.Node, k surroundings) []Node {
 	nodes, own, transport := make([]Node, len(rows)), ownAddresses(rows), s.transport()
 	var routed, fresh []*Path
 	rowOf := map[*Path]*workload.Node{}
+	listed := sync.OnceValue(func() listedAddresses { return addressesOf(rows) })
 	for i, row := range rows {
 		nodes[i] = Node{row, make([]Path, len(row.PodCIDRs))}
 		for j, prefix := range row.PodCIDRs {
 			p := &nodes[i].Paths[j]
 			*p = Path{Prefix: prefix, node: row.Name, ofPeer: row.Cluster != ""}
 			way, hasRoute := transport.path(row, *p, own, k)
-			rivals := rows
-			if hasRoute { // a wrong address of another node must not end the route and the source check
-				rivals = nil
+			var rivals []*workload.Node
+			if !hasRoute { // a wrong address of another node must not end the route and the source check
+				rivals = listed().nodesIn(prefix, rows)
 			}
 			if p.State, p.Problem = s.admit(row, prefix, rivals, k); !p.OfPods() {
 				continue
@@ -117,7 +119,12 @@ func (s Settings) plan(rows []*workload.Node, k surroundings) []Node {
 	candidates := slices.Concat(routed, fresh)
 	slices.SortStableFunc(candidates, func(a, b *Path) int { return rowOf[a].CompareLiveness(rowOf[b]) })
 	var taken []*Path
+	contested := overlapping(candidates)
 	for _, p := range candidates {
+		if !contested[p] {
+			transport.confirm(p, k)
+			continue
+		}
 		if i := slices.IndexFunc(taken, func(o *Path) bool { return o.Prefix.Overlaps(p.Prefix) }); i >= 0 {
 			*p = Path{Prefix: p.Prefix, node: p.node, ofPeer: p.ofPeer, State: Overlapping, Problem: fmt.Sprintf("it overlaps with %s of node %s", taken[i].Prefix, taken[i].node)}
 			continue

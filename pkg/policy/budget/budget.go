@@ -30,13 +30,12 @@ type Objects map[string][]*types.Policy
 
 // Excess returns the ids of the policies that must be closed. podPrefixes are those of the whole cluster.
 func (l Limits) Excess(all Objects, podPrefixes []netip.Prefix) (closed []string) {
-	atMost := upperBound(all)
-	if l.Lines == 0 || atMost.isWithin(l.share()) {
+	if l.FitsAnywhere(all) {
 		return nil
 	}
 
 	b := budget{Limits: l, meter: newMeter(l.ShareFrom, podPrefixes), room: l.room(linesPerIdentity(all)), kept: maps.Clone(all)}
-	if atMost.isWithin(b.room) || b.cost(all).isWithin(b.room) {
+	if b.cost(all).isWithin(b.room) {
 		return nil
 	}
 
@@ -49,6 +48,12 @@ func (l Limits) Excess(all Objects, podPrefixes []netip.Prefix) (closed []string
 	}
 	slices.Sort(closed)
 	return closed
+}
+
+// FitsAnywhere reports whether the policies fit whatever the pod prefixes are.
+func (l Limits) FitsAnywhere(all Objects) bool {
+	atMost := upperBound(all)
+	return l.Lines == 0 || atMost.isWithin(l.share()) || atMost.isWithin(l.room(linesPerIdentity(all)))
 }
 
 // room is what all policies may take together. The rest of the maps is for the pods and their rules.

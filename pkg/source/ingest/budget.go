@@ -41,6 +41,7 @@ func (ps *policies) closeExcess(before map[string][]*policytypes.Policy) {
 	for id, p := range ps.translated {
 		all[id] = p.Policies
 	}
+	ps.isFarBelowLimits = ps.limits.FitsAnywhere(all)
 	podPrefixes := slices.Clone(ps.podPrefixes)
 	for _, n := range ps.references.Nodes {
 		podPrefixes = append(podPrefixes, n.PodCIDRs...)

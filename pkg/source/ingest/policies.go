@@ -36,6 +36,8 @@ type policies struct {
 	limits      budget.Limits
 	podPrefixes []netip.Prefix // beside those of the Nodes
 	closed      budget.Objects // the closed forms of the policies that do not fit
+
+	isFarBelowLimits bool // the policies fit whatever the pod prefixes are, so a new Node needs no look at them
 }
 
 func newPolicies(cfg Config) *policies {
@@ -66,7 +68,7 @@ func (ps *policies) stage(next definitions, references rows) (delta map[string]v
 	affectsBudget := false
 	setReference := func(id string, row any) any {
 		old := ps.swapReference(id, row)
-		affectsBudget = affectsBudget || movesPodPrefixes(old, row)
+		affectsBudget = affectsBudget || (!ps.isFarBelowLimits && movesPodPrefixes(old, row))
 		if kind, key := splitID(id); !sameForPolicies(old, row) {
 			maps.Copy(dirty, ps.users[k8s.Use{Kind: kind, Name: key}])
 			maps.Copy(dirty, ps.users[k8s.Use{Kind: kind}])
