@@ -49,6 +49,14 @@ func (n node) isCordoned() bool {
 	return objects.IsCordoned(&corev1.Node{ObjectMeta: n.ObjectMeta, Spec: n.Spec})
 }
 
+// knownNode is what the cache keeps of a Node.
+type knownNode struct {
+	name       string
+	isCordoned bool
+}
+
+func reduceNode(n *corev1.Node) knownNode { return knownNode{n.Name, objects.IsCordoned(n)} }
+
 type agentPod struct {
 	metav1.ObjectMeta `json:"metadata"`
 
@@ -58,6 +66,14 @@ type agentPod struct {
 	} `json:"spec"`
 }
 
+// nodeOf returns the node of an agent's pod, and "" for another pod with that label.
+func nodeOf(pod *agentPod) string {
+	if !pod.Spec.HostNetwork {
+		return ""
+	}
+	return pod.Spec.NodeName
+}
+
 // Keeper is the controller. Calls of Sync must not overlap.
 type Keeper struct {
 	Now func() time.Time
@@ -65,9 +81,9 @@ type Keeper struct {
 	days       int
 	objects    k8s.Resource[copies.Object]
 	nodes      k8s.Resource[node]
-	knownNodes *k8s.Cache[node]
+	knownNodes *k8s.Cache[knownNode]
 	stored     *k8s.Cache[summary]
-	agents     *k8s.Cache[agentPod]
+	agents     *k8s.Cache[string] // their nodes
 
 	missingSince map[string]time.Time // of the agent's pod, by node
 	expiredAt    time.Time
@@ -78,15 +94,15 @@ type Keeper struct {
 
 // New watches the agents of a namespace until ctx ends. The keeper keeps departed nodes for a number of days.
 func New(ctx context.Context, group *sync.WaitGroup, c *k8s.Client, namespace string, days int) *Keeper {
-	nodes := k8s.At[node](c, "/api/v1/nodes")
+	agents := k8s.At[agentPod](c, "/api/v1/namespaces/"+namespace+"/pods").Selected("app.kubernetes.io/name=weir")
 	return &Keeper{
 		Now:          time.Now,
 		days:         days,
 		objects:      k8s.At[copies.Object](c, copies.Path),
-		nodes:        nodes,
-		knownNodes:   nodes.Cache(ctx, group),
+		nodes:        k8s.At[node](c, "/api/v1/nodes"),
+		knownNodes:   k8s.Reduced(ctx, group, c.Nodes(), reduceNode),
 		stored:       k8s.At[summary](c, copies.Path).Cache(ctx, group),
-		agents:       k8s.At[agentPod](c, "/api/v1/namespaces/"+namespace+"/pods").Selected("app.kubernetes.io/name=weir").Cache(ctx, group),
+		agents:       k8s.Reduced(ctx, group, agents, nodeOf),
 		missingSince: map[string]time.Time{},
 	}
 }
@@ -101,15 +117,15 @@ func (k *Keeper) Sync(ctx context.Context) error {
 		return err
 	}
 
-	nodes := map[string]node{}
+	nodes := map[string]knownNode{}
 	for _, n := range knownNodes {
-		nodes[n.Name] = n
+		nodes[n.name] = n
 	}
 
 	present := map[string]bool{}
-	for _, pod := range agents {
-		if pod.Spec.HostNetwork && pod.Spec.NodeName != "" {
-			present[pod.Spec.NodeName] = true
+	for _, name := range agents {
+		if name != "" {
+			present[name] = true
 		}
 	}
 
@@ -156,9 +172,9 @@ func (k *Keeper) createArchives(ctx context.Context, exists map[string]bool) err
 }
 
 // noteReopened withdraws the mark of a drained copy whose node takes pods again. Its agent may have stopped by then.
-func (k *Keeper) noteReopened(ctx context.Context, ofNodes []summary, nodes map[string]node) error {
+func (k *Keeper) noteReopened(ctx context.Context, ofNodes []summary, nodes map[string]knownNode) error {
 	for _, o := range ofNodes {
-		if n, exists := nodes[o.Name]; !o.Copy.Drained || !exists || n.isCordoned() {
+		if n, exists := nodes[o.Name]; !o.Copy.Drained || !exists || n.isCordoned {
 			continue
 		}
 
@@ -173,7 +189,7 @@ func (k *Keeper) noteReopened(ctx context.Context, ofNodes []summary, nodes map[
 	return nil
 }
 
-func (k *Keeper) noteDepartures(ctx context.Context, ofNodes []summary, present map[string]bool, nodes map[string]node) error {
+func (k *Keeper) noteDepartures(ctx context.Context, ofNodes []summary, present map[string]bool, nodes map[string]knownNode) error {
 	now := k.Now()
 	before := k.missingSince
 	k.missingSince = map[string]time.Time{}

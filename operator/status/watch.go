@@ -19,7 +19,6 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/util/workqueue"
 
-	"github.com/weirnet/weir/pkg/egress"
 	"github.com/weirnet/weir/pkg/k8s"
 	table "github.com/weirnet/weir/pkg/source/kinds"
 )
@@ -69,17 +68,17 @@ func (k kind) follow(ctx context.Context, client dynamic.Interface, log *slog.Lo
 	context.AfterFunc(ctx, queue.ShutDown)
 	add := func(o any) { queue.Add(cache.MetaObjectToName(o.(metav1.Object)).String()) }
 	informer := cache.NewSharedInformer(k.listWatch(client), &unstructured.Unstructured{}, resync)
-	// These two calls fail only after the informer has started.
+	// These calls fail only after the informer has started.
+	_ = informer.SetTransform(pack)
 	_ = informer.SetWatchErrorHandler(func(_ *cache.Reflector, err error) {
 		if !apierrors.IsNotFound(err) && ctx.Err() == nil {
 			log.Warn("cannot watch policies", "error", err)
 		}
 	})
 	_, _ = informer.AddEventHandler(cache.ResourceEventHandlerFuncs{AddFunc: add, UpdateFunc: func(before, after any) {
-		a, b := before.(metav1.Object), after.(metav1.Object)
+		a, b := before.(*packed), after.(*packed)
 		isResync := a.GetResourceVersion() == b.GetResourceVersion()
-		otherFailover := a.GetAnnotations()[egress.FailoverAnnotation] != b.GetAnnotations()[egress.FailoverAnnotation]
-		if isResync || otherFailover || a.GetUID() != b.GetUID() || a.GetGeneration() != b.GetGeneration() {
+		if isResync || a.failover != b.failover || a.GetUID() != b.GetUID() || a.GetGeneration() != b.GetGeneration() {
 			add(after)
 		}
 	}})
@@ -90,8 +89,11 @@ func (k kind) follow(ctx context.Context, client dynamic.Interface, log *slog.Lo
 			return
 		}
 		o, exists, err := informer.GetStore().GetByKey(key)
+		policy := &unstructured.Unstructured{}
 		if exists {
-			policy := o.(*unstructured.Unstructured).DeepCopy()
+			err = policy.UnmarshalJSON(o.(*packed).text)
+		}
+		if exists && err == nil {
 			err = cmp.Or(k.deleteExpired(ctx, client, policy, func(d time.Duration) { queue.AddAfter(key, d) }), k.report(ctx, client, policy))
 		}
 		isPruned := errors.Is(err, errPruned)
@@ -110,10 +112,10 @@ func (k kind) follow(ctx context.Context, client dynamic.Interface, log *slog.Lo
 
 func (k kind) listWatch(client dynamic.Interface) *cache.ListWatch {
 	return &cache.ListWatch{
-		ListWithContextFunc: func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
-			ctx, cancel := context.WithTimeout(ctx, timeout)
-			defer cancel()
-			return firstServed(k, func(r schema.GroupVersionResource) (runtime.Object, error) { return client.Resource(r).List(ctx, o) })
+		ListWithContextFunc: func(ctx context.Context, _ metav1.ListOptions) (runtime.Object, error) {
+			return firstServed(k, func(r schema.GroupVersionResource) (runtime.Object, error) {
+				return listPacked(ctx, client.Resource(r))
+			})
 		},
 		WatchFuncWithContext: func(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
 			return firstServed(k, func(r schema.GroupVersionResource) (watch.Interface, error) {

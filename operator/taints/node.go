@@ -3,6 +3,7 @@ package taints
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -36,6 +37,19 @@ type node struct {
 }
 
 func nodesOf(c *k8s.Client) k8s.Resource[node] { return k8s.At[node](c, "/api/v1/nodes") }
+
+// reduceNode drops the annotations of others, and the conditions unless they must be written.
+func reduceNode(n *node) node {
+	maps.DeleteFunc(n.Annotations, func(key, _ string) bool { return key != seenAnnotation })
+	if !slices.ContainsFunc(n.Status.Conditions, isNetworkUnavailable) {
+		n.Status.Conditions = nil
+	}
+	return *n
+}
+
+func isNetworkUnavailable(condition map[string]any) bool {
+	return condition["type"] == string(corev1.NodeNetworkUnavailable) && condition["status"] != "False"
+}
 
 func (n node) isSeen() bool { return n.Annotations[seenAnnotation] != "" }
 

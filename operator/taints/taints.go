@@ -58,6 +58,13 @@ func (p agentPod) isReady() bool {
 	})
 }
 
+// reducePod keeps only the pod's age, its node, and what says whether it is ready.
+func reducePod(p *agentPod) agentPod {
+	p.ObjectMeta = metav1.ObjectMeta{CreationTimestamp: p.CreationTimestamp, DeletionTimestamp: p.DeletionTimestamp}
+	p.Status.Conditions = slices.Clone(slices.DeleteFunc(p.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type != corev1.PodReady }))
+	return *p
+}
+
 // Controller adds and removes the startup taints.
 type Controller struct {
 	Config
@@ -77,8 +84,8 @@ func New(ctx context.Context, group *sync.WaitGroup, c *k8s.Client, config Confi
 	return &Controller{
 		Config: config,
 		client: c,
-		nodes:  nodesOf(c).Cache(ctx, group),
-		pods:   k8s.At[agentPod](c, "/api/v1/namespaces/"+config.Namespace+"/pods").Selected(agents).Cache(ctx, group),
+		nodes:  k8s.Reduced(ctx, group, nodesOf(c), reduceNode),
+		pods:   k8s.Reduced(ctx, group, k8s.At[agentPod](c, "/api/v1/namespaces/"+config.Namespace+"/pods").Selected(agents), reducePod),
 	}
 }
 
@@ -203,9 +210,7 @@ func (r rule) decide(n node, isReady bool) (taints []corev1.Taint, seen bool) {
 
 // reportNetwork turns a condition NetworkUnavailable to False.
 func (c *Controller) reportNetwork(ctx context.Context, n node) error {
-	i := slices.IndexFunc(n.Status.Conditions, func(c map[string]any) bool {
-		return c["type"] == string(corev1.NodeNetworkUnavailable) && c["status"] != "False"
-	})
+	i := slices.IndexFunc(n.Status.Conditions, isNetworkUnavailable)
 	if i < 0 {
 		return nil
 	}

@@ -129,12 +129,15 @@ func ownObject(kind, name string, spec any) string {
 // publishedObjects returns, by their keys in etcd, what the agent of a node writes to the store crd.
 func publishedObjects(node int) map[string]string {
 	out, spec := map[string]string{}, v1alpha1.SliceSpec{Node: fmt.Sprint("node-", node)}
+	out["weir.net/weirnodes/"+spec.Node] = ownObject("WeirNode", spec.Node, v1alpha1.NodeSpec{Policies: map[string]string{"CiliumNetworkPolicy": "1"}})
 	for k := range podsOfNode {
 		i := node*podsOfNode + k
 		app := i / podsOfApp
 		set := labelSet(app)
 		name := "i-" + store.SetName(set)
 		out["weir.net/weiridentities/"+name] = ownObject("WeirIdentity", name, v1alpha1.IdentitySpec{Number: numberOf(app), Labels: set.Strings()})
+		claim := v1alpha1.NumberClaim(numberOf(app))
+		out["weir.net/weirclaims/"+claim] = ownObject("WeirClaim", claim, v1alpha1.ClaimSpec{Holder: name})
 		spec.Endpoints = append(spec.Endpoints, v1alpha1.Endpoint{Addresses: []string{podAddress(i).String()}, Identity: numberOf(app), Set: store.SetName(set),
 			Pod: namespaceOf(app) + "/" + podName(i), UID: uidOf(i), Ports: []v1alpha1.Port{{Name: "http", Proto: "TCP", Port: 8080}}})
 		if len(spec.Endpoints) == v1alpha1.SliceSize || k == podsOfNode-1 {
