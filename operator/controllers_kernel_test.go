@@ -35,7 +35,7 @@ func TestOwnKindsOnARealAPIServer(t *testing.T) {
 	env := testutils.Kernel(t, apiserver.Needs("helm", "nft")...)
 	c := startCluster(t, env)
 	c.step("T15 the collector fails before the CRDs exist", func(c cluster) {
-		require.ErrorContains(c, c.collector(nil).Sync(c.Context()), "weirclaims")
+		require.ErrorContains(c, c.collector("weir-operator", nil).Sync(c.Context()), "weirclaims")
 	})
 	c.install()
 	c.step("wrong objects and changes of meaning are refused", cluster.schemas)
@@ -50,6 +50,7 @@ func TestOwnKindsOnARealAPIServer(t *testing.T) {
 	c.step("T2 an operator is killed at each write of an allocation", cluster.killedAllocator)
 	c.step("T4 a pool shrinks and grows again", cluster.changedPool)
 	c.step("T15 T16 only unused objects are collected", cluster.collection)
+	c.step("the collector also works without the right to watch", cluster.collectionWithoutWatches)
 	c.step("two operators without an election, under churn", cluster.churn)
 	c.step("the leader removes taints", cluster.taints)
 	if testmode.Long() {
@@ -206,8 +207,8 @@ func (c cluster) changedPool() {
 }
 
 // collector returns a collector whose clock moves by a period at each pass. before sees its requests.
-func (c cluster) collector(before func(*http.Request) error) *collector {
-	config := c.config("weir-operator", "")
+func (c cluster) collector(user string, before func(*http.Request) error) *collector {
+	config := c.config(user, "")
 	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return hook{next, before} })
 	client, err := k8s.ClientFor(config)
 	require.NoError(c, err)
@@ -259,7 +260,7 @@ func (c cluster) collection() {
 	var before atomic.Value
 	pass := func(*http.Request) error { return nil }
 	before.Store(pass)
-	g := c.collector(func(r *http.Request) error { return before.Load().(func(*http.Request) error)(r) })
+	g := c.collector("weir-operator", func(r *http.Request) error { return before.Load().(func(*http.Request) error)(r) })
 	n1, n3 := storetest.Start(c.T, c.store("n1")), storetest.Start(c.T, c.store("n3"))
 	kept, stale := storetest.Endpoint("n1", 1, "kept", n1.Number(c.T, storetest.Set("kept"), 500)), storetest.Endpoint("n1", 2, "kept", 500)
 	unused := "WeirIdentity i-" + store.SetName(storetest.Set("unused"))
@@ -312,6 +313,31 @@ func (c cluster) collection() {
 	c.must("DELETE", nodes+"/n3", "")
 	require.Equal(c, []string{"WeirEndpointSlice n3-0", "WeirNode n3"}, g.passes(c, 0, 1))
 	require.Equal(c, []string{"WeirClaim podcidr-10.1.2.0-25", "WeirClaim podcidr-fd00-0001-0000-0002-0000-0000-0000-0000-64"}, g.passes(c, 0, 1, 0, 1))
+}
+
+// The chart of release 0.7.0 lets the operator only list most of these kinds.
+func (c cluster) collectionWithoutWatches() {
+	const rbac = "/apis/rbac.authorization.k8s.io/v1/"
+	c.must("POST", rbac+"clusterroles", `{metadata: {name: former}, rules: [{verbs: [list], apiGroups: [""], resources: [pods, nodes]},
+  {verbs: [list, update, delete], apiGroups: [weir.net], resources: ["*"]}]}`)
+	c.must("POST", rbac+"clusterrolebindings", "{metadata: {name: former}, roleRef: {kind: ClusterRole, name: former}, subjects: [{kind: User, name: '%sformer'}]}", account)
+	c.mustCreate("WeirNode", "gone", "spec: {}")
+	c.mustCreate("WeirNode", "back", "spec: {}")
+
+	g := c.collector("former", nil)
+	c.retry("the report of the missing right", func(ctx context.Context) error {
+		if err := g.Sync(ctx); g.Caches.Nodes.Unwatched() == nil || !strings.Contains(fmt.Sprint(err), "watch /api/v1/pods") {
+			return fmt.Errorf("the error is %v", err)
+		}
+		return nil
+	})
+	c.must("POST", nodes, "metadata: {name: back}")
+	g.now = g.now.Add(g.After)
+	require.ErrorContains(c, g.Sync(c.Context()), "watch /api/v1/nodes")
+	require.Equal(c, []string{"WeirNode gone"}, g.deleted)
+
+	c.must("DELETE", own+"weirnodes/back", "")
+	c.must("DELETE", nodes+"/back", "")
 }
 
 // Nodes and label sets come and go. The agents are the real store and the real request for

@@ -34,6 +34,12 @@
 //   - A Store claims a number before it creates the identity that has it. So a number has one label set, and because
 //     the identity's name is a hash of the set, a set has one number.
 //
+// # Caches
+//
+// The operator and the speaker follow a Resource by a Cache. It can reduce each object as it is decoded, so its memory
+// depends only on what is needed. A Cache may be behind at any time. Whoever deletes something because an object is
+// missing calls CatchUp first.
+//
 // # Failing and overloaded servers
 //
 // Two transports work below the client, on single requests. So client-go and Weir's own watches both get them, in the

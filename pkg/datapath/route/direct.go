@@ -57,26 +57,6 @@ func (t Table) RemoveDirect(p netip.Prefix, h Hop) error {
 	return nil
 }
 
-// NextHop returns the router to which the kernel sends packets for an address; it is invalid
-// if the route names only a device. ok is false if there is no route.
-func NextHop(a netip.Addr) (router netip.Addr, ok bool) {
-	routes, err := netlink.RouteGet(a.AsSlice())
-	if err != nil || len(routes) == 0 {
-		return netip.Addr{}, false
-	}
-	return hopOf(routes[0]).Via, true
-}
-
-// PlainDevice returns the index of the device by which the node sends packets with these addresses
-// and this mark. It returns 0 if there is no route, or if it has several next hops or an MTU of its own.
-func PlainDevice(from, to netip.Addr, mark uint32) int {
-	routes, err := netlink.RouteGetWithOptions(to.AsSlice(), &netlink.RouteGetOptions{SrcAddr: from.AsSlice(), Mark: mark, FIBMatch: true})
-	if err != nil || len(routes) == 0 || routes[0].MTU != 0 {
-		return 0
-	}
-	return routes[0].LinkIndex
-}
-
 func (t Table) direct(p netip.Prefix, h Hop) *netlink.Route {
 	r := &netlink.Route{Dst: netipx.PrefixIPNet(p), Gw: h.Via.AsSlice(), Src: h.Source.AsSlice(), LinkIndex: h.IfIndex, Table: int(t), Protocol: protocol}
 	if h.Via.Is4() && h.Via.IsLinkLocalUnicast() {

@@ -74,22 +74,24 @@ func (c *Cluster) ensureRoutes(ctx context.Context) (r upkeep.Result, err error)
 		return r, err
 	}
 	c.routes, c.routedBy = now, c.tunnel.device()
+	var routes route.Finder
+	defer routes.Close()
 	for _, p := range paths(c.nodes) {
-		p.checkRoute()
+		p.checkRoute(&routes)
 	}
 	return r, nil
 }
 
 // checkRoute looks for the route of another program that the path needs.
-func (p *Path) checkRoute() {
+func (p *Path) checkRoute(routes *route.Finder) {
 	var ok bool
 	switch p.State {
 	case Tunnelled:
-		if _, ok = route.NextHop(p.Via); !ok {
+		if _, ok = routes.NextHop(p.Via); !ok {
 			p.State, p.Problem = Unreachable, fmt.Sprintf("there is no route to %s", p.Via)
 		}
 	case Routed:
-		if p.Via, ok = route.NextHop(p.Prefix.Addr()); !ok {
+		if p.Via, ok = routes.NextHop(p.Prefix.Addr()); !ok {
 			p.State, p.Problem = Unreachable, "there is no route to the prefix"
 			if !p.hop.Via.IsValid() {
 				p.Problem += ", and the node has no address of that family on a link of this node"

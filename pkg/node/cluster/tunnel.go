@@ -258,6 +258,9 @@ func (s TunnelSettings) peerOf(addresses, local []netip.Addr) (p nodemap.Peer, p
 // findUplinks names the devices to which the programs may send outer IPv4 packets themselves. It
 // asks the kernel, because rules and metrics decide which route the tunnel's device would take.
 func (s TunnelSettings) findUplinks(nodes []Node, addresses []link.Address) {
+	var routes route.Finder
+	defer routes.Close()
+
 	asked := map[netip.Addr]int{} // the paths of a node share their outer addresses
 	for _, p := range paths(nodes) {
 		if !p.peer.Local.Is4() {
@@ -265,7 +268,7 @@ func (s TunnelSettings) findUplinks(nodes []Node, addresses []link.Address) {
 		}
 		index, known := asked[p.peer.IPv4]
 		if !known {
-			index = route.PlainDevice(p.peer.Local, p.peer.IPv4, tunnel.Mark)
+			index = routes.PlainDevice(p.peer.Local, p.peer.IPv4, tunnel.Mark)
 			asked[p.peer.IPv4] = index
 		}
 		if slices.ContainsFunc(addresses, func(a link.Address) bool { return a.Device.Index == index && a.Device.Ethernet }) {
