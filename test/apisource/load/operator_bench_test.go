@@ -21,7 +21,7 @@ func BenchmarkOperator(b *testing.B) {
 	_, err := c.api.Kubectl("", "config", "set", "clusters.test.disable-compression", "true")
 	require.NoError(b, err)
 
-	for _, pods := range []int{5000, 30_000, 150_000} {
+	for _, pods := range []int{30_000, 150_000} {
 		b.Run(fmt.Sprint("pods=", pods), func(b *testing.B) {
 			c.grow(b, pods, true)
 			c.measureOperator(b)
