@@ -77,6 +77,7 @@ func (c *cluster) measureSize(b *testing.B) {
 	n := c.startNode(b, "", "--identity-store=crd", fmt.Sprint("--backend-entries=", max(131072, 2*c.pods)))
 	awaitIdle(b, n.Record.AgentPID)
 	b.ReportMetric(cpuTime(b, n.Record.AgentPID).Seconds(), "start-cpu-s")
+	b.ReportMetric(float64(n.received.Load())/1e6, "read-MB")
 	time.Sleep(25 * time.Second) // the agent returns unused memory
 	b.ReportMetric(float64(procField(b, n.Record.AgentPID, "status", "VmRSS:", 0))/1024, "idle-rss-MiB")
 	n.measureChurn(b, 30*time.Second)
@@ -89,6 +90,7 @@ func (c *cluster) measureSize(b *testing.B) {
 	require.Eventually(b, func() bool { return box.WaitReady(n.Socket()) == nil }, patience, time.Second)
 	awaitIdle(b, n.Record.AgentPID)
 	b.ReportMetric(cpuTime(b, n.Record.AgentPID).Seconds(), "restart-cpu-s")
+	b.ReportMetric(float64(procField(b, n.Record.AgentPID, "status", "VmHWM:", 0))/1024, "restart-peak-rss-MiB")
 }
 
 // cpuPerChange returns the median CPU time of a process from one change to the next. That leaves

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -41,6 +42,7 @@ type node struct {
 
 	paused      sync.RWMutex // while it is locked, the API server seems silent
 	connections sync.Map     // of the agent to the API server
+	received    byteCounter  // by the agents, on these connections
 }
 
 // startNode starts an agent that reads only the API server. binaries is as in box.Options.
@@ -74,7 +76,15 @@ func (c *cluster) startNode(t testing.TB, binaries string, flags ...string) *nod
 func (n *node) relay(agent net.Conn, server io.Reader) {
 	n.connections.Store(agent, nil)
 	defer n.connections.Delete(agent)
-	_, _ = io.Copy(pausable{agent, &n.paused}, server)
+	_, _ = io.Copy(pausable{agent, &n.paused}, io.TeeReader(server, &n.received))
+}
+
+// byteCounter counts the bytes that are written to it.
+type byteCounter struct{ atomic.Int64 }
+
+func (c *byteCounter) Write(data []byte) (int, error) {
+	c.Add(int64(len(data)))
+	return len(data), nil
 }
 
 type pausable struct {
