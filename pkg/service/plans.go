@@ -13,13 +13,12 @@ import (
 // plans holds the Services as they were last written, with the indexes that readers need. It is
 // safe for concurrent use.
 type plans struct {
-	mu      sync.Mutex
-	written bool
-	all     subset
-	exposed subset
-	remarks subset // those with problems or notices
-	// names holds the Services that have a frontend or backend, once for each use.
-	names     map[workload.Frontend][]string
+	mu        sync.Mutex
+	written   bool
+	all       subset
+	exposed   subset
+	remarks   subset // those with problems or notices
+	names     nameIndex
 	frontends map[workload.Frontend]*loadbalancer.Frontend
 }
 
@@ -52,7 +51,7 @@ func (p *plans) update(changes []loadbalancer.Change) (remarks bool) {
 
 	if !p.written {
 		p.written = true
-		p.names = map[workload.Frontend][]string{}
+		p.names = newNameIndex()
 		p.frontends = map[workload.Frontend]*loadbalancer.Frontend{}
 	}
 
@@ -64,14 +63,8 @@ func (p *plans) update(changes []loadbalancer.Change) (remarks bool) {
 		}
 
 		p.indexFrontends(c)
-		eachAddress(c.New, func(at workload.Frontend, name string) { p.names[at] = append(p.names[at], name) })
-		eachAddress(c.Old, func(at workload.Frontend, name string) {
-			i := slices.Index(p.names[at], name)
-			p.names[at] = slices.Delete(p.names[at], i, i+1)
-			if len(p.names[at]) == 0 {
-				delete(p.names, at)
-			}
-		})
+		eachAddress(c.Old, p.names.remove)
+		eachAddress(c.New, p.names.add)
 	}
 	return remarks
 }
@@ -101,11 +94,11 @@ func frontendsOf(s *loadbalancer.Service) (all []*loadbalancer.Frontend) {
 }
 
 // eachAddress visits the frontends and backends of a plan, which may be nil.
-func eachAddress(s *loadbalancer.Service, visit func(at workload.Frontend, name string)) {
+func eachAddress(s *loadbalancer.Service, visit func(at workload.Frontend, name *string)) {
 	if s == nil {
 		return
 	}
-	name := s.Key()
+	name := new(s.Key())
 	for _, f := range s.Exposed { // their backends are those of the cluster IPs
 		visit(f.Frontend, name)
 	}
@@ -148,11 +141,7 @@ func (b *Balancer) ServiceAt(at workload.Frontend) string {
 	at = b.listedAt(at)
 	b.plans.mu.Lock()
 	defer b.plans.mu.Unlock()
-	names := b.plans.names[at]
-	if len(names) == 0 || slices.ContainsFunc(names, func(name string) bool { return name != names[0] }) {
-		return ""
-	}
-	return names[0]
+	return b.plans.names.only(at)
 }
 
 // BackendsOf returns the backends that get the new connections of pods to a frontend; false: there is no such frontend.

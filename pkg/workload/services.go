@@ -129,12 +129,12 @@ type EndpointSlice struct {
 // ServiceEndpoint is an endpoint of an EndpointSlice. All fields but Addr may be empty.
 type ServiceEndpoint struct {
 	Addr               netip.Addr
-	Condition          Condition
 	Pod                string // namespace/name
 	Node               string
 	ForZones, ForNodes []string // hints: whose clients should use it
-	Preferred          bool     // while such an endpoint is ready, the others are not used
-	Standby            bool     `json:",omitempty"` // it is NotReady here only because the operator knew better ones
+	Condition          Condition
+	Preferred          bool // while such an endpoint is ready, the others are not used
+	Standby            bool `json:",omitempty"` // it is NotReady here only because the operator knew better ones
 }
 
 // Condition says whether a backend takes new connections.

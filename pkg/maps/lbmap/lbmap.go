@@ -167,7 +167,10 @@ func hash(text []byte) uint64 {
 }
 
 func runOf(backends []netip.AddrPort, proto types.Proto) (run []addr) {
-	for _, b := range slices.SortedFunc(slices.Values(backends), netip.AddrPort.Compare) {
+	sorted := slices.Clone(backends)
+	slices.SortFunc(sorted, netip.AddrPort.Compare)
+	run = slices.Grow(run, len(sorted))
+	for _, b := range sorted {
 		run = append(run, addrOf(b, proto))
 	}
 	return run

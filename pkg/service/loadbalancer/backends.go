@@ -65,8 +65,11 @@ func (p *planner) candidates(s *Service, port workload.ServicePort, ipv4 bool) c
 	cs = slices.CompactFunc(cs, func(a, b candidate) bool { return a.Addr == b.Addr && a.port == b.port })
 	for i, c := range cs {
 		why := p.badBackend(c.Addr)
-		if p.Full && p.isTunnel(port.Proto, c.port) && (p.nodeAt.has(c.Addr) || !p.forPods(c.Addr)) { // the packets would have a node's source
-			why = "has the port of the tunnel"
+		if p.Full && p.isTunnel(port.Proto, c.port) {
+			p.asked = append(p.asked, c.Addr)
+			if p.nodeAt.has(c.Addr) || !p.forPods(c.Addr) { // the packets would have a node's source
+				why = "has the port of the tunnel"
+			}
 		}
 		if why != "" {
 			cs[i].unused, cs[i].refused = "refused: it "+why, true
@@ -120,11 +123,18 @@ func (p *planner) narrow(all candidates, localOnly bool, field string) Backends 
 
 // badBackend says why a Service may not lead to an address; empty: it may.
 func (p *planner) badBackend(a netip.Addr) string {
-	p.asked = append(p.asked, a)
+	if p.serviceBlocks[blockOf(a)] {
+		p.asked = append(p.asked, a)
+	}
 	if owner := p.serviceAt[a]; owner != "" {
 		return "is the cluster IP of Service " + owner
 	}
 	return workload.NoHostAddress(a)
+}
+
+// blockOf returns the block of an address. The cluster IPs of a cluster fill only a few blocks.
+func blockOf(a netip.Addr) netip.Prefix {
+	return netip.PrefixFrom(a, a.BitLen()/2).Masked()
 }
 
 // inSlices returns the endpoints of the slices. Their ports count, not the targetPort.
@@ -135,6 +145,7 @@ func (p *planner) inSlices(s *Service, port workload.ServicePort) (out candidate
 		}
 		number, _ := workload.PortNumber(slice.Ports, port.Name, port.Proto)
 		outdated := slices.Contains(p.outdated, slice.Peer)
+		out = slices.Grow(out, len(slice.Endpoints))
 		for _, e := range slice.Endpoints {
 			unproved := isOfPeer(slice) && p.proved != nil && !p.proved(e.Addr)
 			out = append(out, candidate{ServiceEndpoint: e, port: number, unproved: unproved, outdated: outdated})

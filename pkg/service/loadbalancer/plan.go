@@ -92,9 +92,9 @@ type Backend struct {
 
 // Used returns the backends that get new connections.
 func (bs Backends) Used() (out []netip.AddrPort) {
-	for _, b := range bs {
+	for i, b := range bs {
 		if b.Unused == "" {
-			out = append(out, b.Addr)
+			out = append(slices.Grow(out, len(bs)-i), b.Addr)
 		}
 	}
 	return out
@@ -118,7 +118,11 @@ type planner struct {
 	outdated  []string                          // see SetOutdatedPeers
 	listed    []netip.Addr                      // in the object of this node
 
-	asked []netip.Addr // the backends that the present plan has checked
+	// serviceBlocks has each block in which a Service has ever got a cluster IP. A backend elsewhere
+	// cannot be one, so it needs no place in Planner.users. That is true of nearly all backends.
+	serviceBlocks map[netip.Prefix]bool
+
+	asked []netip.Addr // the backends whose owners the present plan depends on
 }
 
 // Plan returns the plans of all Services, sorted by namespace and name, and then those of host

@@ -61,6 +61,8 @@ func NewPlanner(c Cluster) *Planner {
 			poolBits:  counter[int]{},
 			podsIn:    map[string]counter[*workload.Pod]{},
 			serviceAt: map[netip.Addr]string{},
+
+			serviceBlocks: map[netip.Prefix]bool{},
 		},
 		imports:   map[string][]*entry{},
 		hostPods:  map[*workload.Pod]*entry{},
@@ -379,6 +381,11 @@ func (p *Planner) assign(a netip.Addr) {
 				p.serviceAt[a] = e.source.Key()
 			}
 		}
+	}
+
+	if block := blockOf(a); p.serviceAt[a] != "" && !p.serviceBlocks[block] {
+		p.serviceBlocks[block] = true
+		p.Invalidate() // users lacks the backends in this block
 	}
 }
 

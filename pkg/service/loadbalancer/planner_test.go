@@ -117,3 +117,41 @@ func TestPlansByChangeEqualAFreshPlanAfterEveryStep(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyBackendsThatMayBeClusterIPsAreIndexed(t *testing.T) {
+	c, web := cluster()
+	p := NewPlanner(c)
+	p.Update()
+	require.Equal(t, web.ClusterIPs, slices.Collect(maps.Keys(p.users)))
+
+	// The API server gives a backend's address to a Service, far from all other cluster IPs.
+	web.Slices = []*workload.EndpointSlice{{Ports: http(81), Endpoints: endpoints{{Addr: ip("172.31.0.1")}}}}
+	p.SetService(web.Key(), web)
+	p.Update()
+	other := &workload.Service{Namespace: "x", Name: "other", Ports: web.Ports, FromAPIServer: true}
+	other.ClusterIPs = ips("172.31.0.1")
+
+	p.SetService(other.Key(), other)
+	p.Update()
+	require.Equal(t, []string{"the backend 172.31.0.1 is refused: it is the cluster IP of Service x/other"}, p.services[web.Key()].last.Refusals)
+
+	p.SetService(other.Key(), nil)
+	p.Update()
+	require.Empty(t, p.services[web.Key()].last.Refusals)
+}
+
+func TestABackendWithThePortOfTheTunnelFollowsTheOwnerOfItsAddress(t *testing.T) {
+	c, web := cluster()
+	c.Full = true
+	c.Tunnel = 8472
+	port := workload.NamedPort{Proto: types.ProtoUDP, Port: c.Tunnel}
+	web.Ports = []workload.ServicePort{{NamedPort: port}}
+	web.Slices = []*workload.EndpointSlice{{Ports: []workload.NamedPort{port}, Endpoints: endpoints{{Addr: ip("10.7.0.1")}}}}
+	p := NewPlanner(c)
+	p.Update()
+	require.Equal(t, []string{"the backend 10.7.0.1 is refused: it has the port of the tunnel"}, p.services[web.Key()].last.Refusals)
+
+	p.SetNode(nil, &workload.Node{Name: "n7", PodCIDRs: []netip.Prefix{netip.MustParsePrefix("10.7.0.0/24")}})
+	p.Update()
+	require.Empty(t, p.services[web.Key()].last.Refusals)
+}

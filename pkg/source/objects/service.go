@@ -63,6 +63,11 @@ func Slice(d k8s.Document, v *discoveryv1.EndpointSlice) (*workload.EndpointSlic
 		return nil, nil, Mistake(d, "addressType", fmt.Sprintf("%q is not known", v.AddressType), "give IPv4, IPv6 or FQDN")
 	}
 
+	_, headless := v.Labels[corev1.IsHeadlessService]
+	s.Addresses = slices.Grow(s.Addresses, len(v.Endpoints))
+	if !headless {
+		s.Endpoints = slices.Grow(s.Endpoints, len(v.Endpoints))
+	}
 	for i, e := range v.Endpoints {
 		for j, text := range e.Addresses {
 			a, err := netip.ParseAddr(text)
@@ -71,7 +76,7 @@ func Slice(d k8s.Document, v *discoveryv1.EndpointSlice) (*workload.EndpointSlic
 				return nil, nil, Problem(d, field, fmt.Sprintf("%q is not an %s address", text, v.AddressType))
 			}
 			s.Addresses = append(s.Addresses, a.Unmap())
-			if _, headless := v.Labels[corev1.IsHeadlessService]; j == 0 && !headless { // kube-proxy ignores such slices too
+			if j == 0 && !headless { // kube-proxy ignores such slices too
 				endpoint := endpointOf(e, v.Namespace, a.Unmap())
 				endpoint.Preferred = v.Labels[servicemark.PreferredLabel] == "true"
 				if s.Peer != "" && endpoint.Condition == workload.NotReady {
