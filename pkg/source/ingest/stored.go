@@ -42,6 +42,11 @@ func parseVersion(text, path string, o objects.Options) *version {
 	if v.object != nil {
 		Describe(&v.Version, []*objects.Object{v.object})
 	}
+
+	// Only a policy with references is translated again. The decoded form is larger than the rules.
+	if p := valueOf[objects.Policy](v.object); p != nil && len(p.Uses) == 0 {
+		p.Object = k8s.Object{Resource: p.Object.Resource}
+	}
 	return v
 }
 

@@ -9,7 +9,7 @@ import (
 
 // Policy is a policy object with its translation.
 type Policy struct {
-	Object k8s.Object
+	Object k8s.Object // without Uses, an agent may keep only its Resource
 	k8s.Translation
 	Keys []string // filtered label keys that it names
 }
