@@ -43,11 +43,11 @@ type Metadata struct {
 	// Identity is a number that exists: a local endpoint's, host, remote-node.
 	// 0: the identity comes from Labels.
 	Identity identity.NumericIdentity
+	// Forwarded says that the address stands for outside clients, so its own place does not count.
+	Forwarded bool
 	// Labels are identity-relevant labels; the cache allocates their number. With a world
 	// label, that number is the prefix identity too.
 	Labels labels.LabelArray
-	// Forwarded says that the address stands for outside clients, so its own place does not count.
-	Forwarded bool
 }
 
 func (m Metadata) empty() bool { return m.Identity == 0 && len(m.Labels) == 0 }

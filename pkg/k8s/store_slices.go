@@ -8,9 +8,9 @@ import (
 	"net/netip"
 	"reflect"
 	"slices"
+	"sort"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/resourceversion"
 
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
@@ -46,9 +46,8 @@ func fromEntry(node string, e v1alpha1.Endpoint) (_ store.Endpoint, ok bool) {
 
 // oldestFirst sorts objects by their last change.
 func oldestFirst[T any](objects []T) []T {
-	slices.SortFunc(objects, func(a, b T) int {
-		order, _ := resourceversion.CompareResourceVersion(meta(&a).GetResourceVersion(), meta(&b).GetResourceVersion()) // else any order
-		return order
+	sort.Slice(objects, func(i, j int) bool { // slices.SortFunc would copy both objects to the heap
+		return older(meta(&objects[i]).GetResourceVersion(), meta(&objects[j]).GetResourceVersion())
 	})
 	return objects
 }

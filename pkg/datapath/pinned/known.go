@@ -2,11 +2,13 @@ package pinned
 
 import (
 	"log/slog"
+	"net/netip"
 
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
 
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
+	"github.com/weirnet/weir/pkg/maps/ipcachemap"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
 	"github.com/weirnet/weir/pkg/maps/policymap"
 )
@@ -15,12 +17,13 @@ import (
 // holds none.
 func (m *Maps) Identities(log *slog.Logger) []identity.NumericIdentity {
 	seen := map[uint32]bool{}
-	prefixes, err := m.IPCache.Dump()
+	err := m.IPCache.Each(func(p netip.Prefix, e ipcachemap.Entry) {
+		if p.IsValid() {
+			seen[e.Identity], seen[e.PrefixIdentity] = true, true
+		}
+	})
 	if err != nil {
 		log.Warn("Identities of prefixes in the kernel are not all known", "error", err)
-	}
-	for _, e := range prefixes {
-		seen[e.Identity], seen[e.PrefixIdentity] = true, true
 	}
 	endpoints, err := m.LXC.Dump()
 	if err != nil {

@@ -86,7 +86,23 @@ type Survey struct {
 	// map has them. Nobody else may get these numbers.
 	Busy []identity.NumericIdentity
 
-	prefixes map[netip.Prefix]ipcachemap.Entry
+	// A Survey lives as long as the agent, so it keeps only these parts of the ipcache.
+	prefixes  map[netip.Prefix]ipcachemap.Entry     // those with a prefix identity of this node
+	addresses map[[16]byte]identity.NumericIdentity // single ones
+}
+
+// keepPrefixes notes what Identities and IdentityAt need.
+func (s *Survey) keepPrefixes(all map[netip.Prefix]ipcachemap.Entry) {
+	s.prefixes = map[netip.Prefix]ipcachemap.Entry{}
+	s.addresses = make(map[[16]byte]identity.NumericIdentity, len(all))
+	for p, e := range all {
+		if identity.NumericIdentity(e.PrefixIdentity).IsLocal() {
+			s.prefixes[p] = e
+		}
+		if p.IsSingleIP() {
+			s.addresses[p.Addr().As16()] = identity.NumericIdentity(e.Identity)
+		}
+	}
 }
 
 // TakeSurvey looks at records and kernel. The error says that the records could not be
@@ -102,7 +118,8 @@ func TakeSurvey(cfg SurveyConfig) (*Survey, error) {
 	for _, b := range s.Bad {
 		cfg.Logger.Error("Endpoint record set aside", "error", b)
 	}
-	s.prefixes, s.Unsure = k.prefixes, k.unlisted
+	s.keepPrefixes(k.prefixes)
+	s.Unsure = k.unlisted
 	numbers, links := map[uint16]bool{}, map[int]bool{}
 	for _, r := range s.Records {
 		numbers[r.ID], links[r.IfIndex] = true, true
@@ -364,5 +381,8 @@ func (s *Survey) Name(ports func(endpoint.Pod) policytypes.NamedPorts) {
 
 // IdentityAt returns the identity that the kernel's ipcache had for a single address; 0: none.
 func (s *Survey) IdentityAt(a netip.Addr) identity.NumericIdentity {
-	return identity.NumericIdentity(s.prefixes[netip.PrefixFrom(a, a.BitLen())].Identity)
+	if !a.IsValid() {
+		return 0
+	}
+	return s.addresses[a.As16()]
 }

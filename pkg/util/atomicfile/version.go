@@ -9,6 +9,10 @@ import (
 // CheckVersion returns an error that names the file if its version is greater than known.
 // Damage is no error here: the reader of the format deals with it.
 func CheckVersion(path string, text []byte, known int) error {
+	if bytes.HasPrefix(text, []byte("[")) { // a list has no version, and may be very long
+		return nil
+	}
+
 	var head struct {
 		Version int `json:"version"`
 	}
