@@ -3,6 +3,7 @@ package cmd
 import (
 	"context"
 	"math"
+	"os"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
@@ -25,6 +26,24 @@ const smallestBurst = 4 << 20
 // without these bytes, collections took a quarter of the CPU time of a large node's start.
 const spareHeap = 32 << 20
 
+// largeHeap is the size from which the garbage no longer grows with the heap, until it is half of it.
+const largeHeap = 128 << 20
+
+// gcPercent returns the value of GOGC for a live heap of some bytes.
+func gcPercent(live uint64) int {
+	return int(max(50, 100*largeHeap/max(live, largeHeap)))
+}
+
+// afterEachCollection calls f soon after each collection of garbage, until ctx ends.
+func afterEachCollection(ctx context.Context, f func()) {
+	runtime.AddCleanup(new(*byte), func(struct{}) { // an object without pointers could share its block with a live one
+		if ctx.Err() == nil {
+			afterEachCollection(ctx, f)
+			f()
+		}
+	}, struct{}{})
+}
+
 // newBallast returns bytes that take no memory of the node.
 func newBallast(size int) []byte {
 	b := make([]byte, size)
@@ -32,8 +51,13 @@ func newBallast(size int) []byte {
 	return b
 }
 
-// manageHeap makes collections rare while the agent is busy, and returns the memory afterwards.
+// manageHeap makes collections of a small heap rare, and those of a large one early. It returns
+// the memory after each burst of work.
 func manageHeap(ctx context.Context) {
+	if os.Getenv("GOGC") == "" {
+		afterEachCollection(ctx, func() { debug.SetGCPercent(gcPercent(readHeap().live)) })
+	}
+
 	var ballast []byte
 	if debug.SetMemoryLimit(-1) == math.MaxInt64 { // GOMEMLIMIT would count the ballast
 		ballast = newBallast(spareHeap)

@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -57,6 +58,21 @@ func TestMemoryIsReturnedAtRestIfThereIsMuchToReturn(t *testing.T) {
 			require.Equal(t, step.want, freed, step.name)
 		}
 	})
+}
+
+func TestALargeHeapIsCollectedEarlier(t *testing.T) {
+	for mib, want := range map[uint64]int{0: 100, 128: 100, 160: 80, 256: 50, 4096: 50} {
+		require.Equal(t, want, gcPercent(mib<<20), "%d MiB", mib)
+	}
+}
+
+func TestEachCollectionIsNoticed(t *testing.T) {
+	var calls atomic.Int32
+	afterEachCollection(t.Context(), func() { calls.Add(1) })
+	require.Eventually(t, func() bool {
+		runtime.GC()
+		return calls.Load() >= 3
+	}, time.Minute, time.Millisecond)
 }
 
 func TestTheRuntimeHasTheFiguresOfTheHeap(t *testing.T) {
