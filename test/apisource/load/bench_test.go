@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
@@ -73,8 +74,21 @@ func BenchmarkRestart(b *testing.B) {
 	}
 }
 
+// withoutCompression returns a kubeconfig whose answers are not compressed. Made-up objects would shrink far more than real ones.
+func (c *cluster) withoutCompression(b *testing.B) string {
+	config, err := clientcmd.LoadFromFile(c.api.Admin)
+	require.NoError(b, err)
+	for _, server := range config.Clusters {
+		server.DisableCompression = true
+	}
+
+	path := filepath.Join(b.TempDir(), "kubeconfig")
+	require.NoError(b, clientcmd.WriteToFile(*config, path))
+	return path
+}
+
 func (c *cluster) measureSize(b *testing.B) {
-	n := c.startNode(b, "", "--identity-store=crd", fmt.Sprint("--backend-entries=", max(131072, 2*c.pods)))
+	n := c.startNode(b, "", "--identity-store=crd", "--kubeconfig="+c.withoutCompression(b), fmt.Sprint("--backend-entries=", max(131072, 2*c.pods)))
 	awaitIdle(b, n.Record.AgentPID)
 	b.ReportMetric(cpuTime(b, n.Record.AgentPID).Seconds(), "start-cpu-s")
 	b.ReportMetric(float64(n.received.Load())/1e6, "read-MB")
