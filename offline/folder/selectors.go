@@ -98,8 +98,18 @@ func inferPods(sketches []*simulate.Sketch, selectors []labels.Selector) int {
 		}
 	}
 
-	for _, s := range selectors {
-		if !slices.ContainsFunc(in.known, s.Matches) {
+	index := labels.NewSelectorIndex(selectors)
+	hasPod := make([]bool, len(selectors))
+	matched := 0 // of in.known, which grows
+	for i, s := range selectors {
+		for _, pod := range in.known[matched:] {
+			for j := range index.UnsortedCandidates(pod) {
+				hasPod[j] = hasPod[j] || selectors[j].Matches(pod)
+			}
+		}
+		matched = len(in.known)
+
+		if !hasPod[i] {
 			in.add(s)
 		}
 	}

@@ -21,18 +21,13 @@ func (l *linter) redundant(p part) {
 			paths[i] = p.peerPath(r, i)
 			written[paths[i]]++
 		}
-		byPrefix := map[netip.Prefix][]int{}
-		for i, peer := range r.Peers {
-			if peer.CIDR != nil {
-				byPrefix[peer.CIDR.Prefix] = append(byPrefix[peer.CIDR.Prefix], i)
-			}
-		}
+		index := newPeerIndex(r.Peers)
 		var blocks []overlap
 		for i := range r.Peers {
 			if paths[i] == p.rulePath(r) || written[paths[i]] > 1 {
 				continue
 			}
-			j := swallower(r.Peers, i, byPrefix)
+			j := index.swallower(i)
 			if j < 0 || paths[j] == p.rulePath(r) || written[paths[j]] > 1 || l.reported(p, paths[i]) {
 				continue
 			}
@@ -69,29 +64,59 @@ func (l *linter) reported(p part, path string) bool {
 	return l.fields[field{p.object, path}]
 }
 
+// peerIndex finds the peers of a rule that may stand for another one.
+type peerIndex struct {
+	peers     []types.Peer
+	byPrefix  map[netip.Prefix][]int
+	byLabels  []int                 // the places of the peers that have a selector
+	selectors *labels.SelectorIndex // of byLabels
+}
+
+func newPeerIndex(peers []types.Peer) *peerIndex {
+	x := &peerIndex{peers: peers, byPrefix: map[netip.Prefix][]int{}}
+	var selectors []labels.Selector
+	for i, peer := range peers {
+		switch {
+		case peer.CIDR != nil:
+			x.byPrefix[peer.CIDR.Prefix] = append(x.byPrefix[peer.CIDR.Prefix], i)
+		case peer.Labels != nil:
+			x.byLabels = append(x.byLabels, i)
+			selectors = append(selectors, *peer.Labels)
+		}
+	}
+	x.selectors = labels.NewSelectorIndex(selectors)
+	return x
+}
+
 // swallower is the place of a peer that stands for all that the i-th does, or -1.
 // Of two equal ones the first is it.
-func swallower(peers []types.Peer, i int, byPrefix map[netip.Prefix][]int) int {
-	a := peers[i]
-	within := func(j int) bool {
-		return j != i && inPeer(a, peers[j]) && (j < i || !inPeer(peers[j], a))
-	}
-	if a.CIDR == nil {
-		for j := range peers {
-			if within(j) {
-				return j
-			}
-		}
-		return -1
-	}
-	for bits := a.CIDR.Prefix.Bits(); bits >= 0; bits-- {
-		for _, j := range byPrefix[netip.PrefixFrom(a.CIDR.Prefix.Addr(), bits).Masked()] {
-			if within(j) {
-				return j
-			}
+func (x *peerIndex) swallower(i int) int {
+	a := x.peers[i]
+	for _, j := range x.candidates(a) {
+		if j != i && inPeer(a, x.peers[j]) && (j < i || !inPeer(x.peers[j], a)) {
+			return j
 		}
 	}
 	return -1
+}
+
+// candidates returns the places of the peers that may stand for all that one does: blocks with the narrowest first,
+// and selectors in their order.
+func (x *peerIndex) candidates(a types.Peer) (places []int) {
+	if a.CIDR != nil {
+		for bits := a.CIDR.Prefix.Bits(); bits >= 0; bits-- {
+			places = append(places, x.byPrefix[netip.PrefixFrom(a.CIDR.Prefix.Addr(), bits).Masked()]...)
+		}
+		return places
+	}
+	if a.Labels == nil {
+		return nil
+	}
+
+	for _, n := range x.selectors.WiderCandidates(*a.Labels) {
+		places = append(places, x.byLabels[n])
+	}
+	return places
 }
 
 // inPeer reports whether b stands for all that a stands for.

@@ -25,10 +25,11 @@ func (l *linter) widenedPolicies() {
 func (l *linter) undoneTightenings() {
 	policies := l.policies()
 	levels := pernamespace.LevelsOf(policies)
+	index := types.NewSubjectIndex(policies)
 	allows := l.allowsByName()
 
 	for _, pod := range l.world.Pods {
-		for _, o := range levels.Openings(pod.Labels, policies) {
+		for _, o := range levels.Openings(pod.Labels, index.Candidates(pod.Labels)) {
 			if name := o.Rule.Ref.String(); !l.broad[name] {
 				l.broad[name] = true
 				r := allows[name]

@@ -32,6 +32,8 @@ type judge struct {
 	standIns  map[netip.Addr]*standin.Set // by the address of the DNS cache
 	frontends simulate.Frontends
 
+	namesPorts map[*policy.DirectionPolicy]bool // of cluster; see namesPort
+
 	onlyRecordedEnds bool // the caller knows no backend behind a recorded address, so its ingress is left out
 }
 
@@ -86,6 +88,7 @@ func (j *judge) place(ends map[netip.Addr]*end) (err error) {
 			w.Pods = append(w.Pods, p)
 		}
 	}
+	j.namesPorts = map[*policy.DirectionPolicy]bool{}
 	j.cluster, err = simulate.New(w, nil)
 	return err
 }
@@ -138,7 +141,7 @@ func (j *judge) judgeAsRecorded(c connection) (e explain.Explanation, err error)
 		return e, err
 	}
 	from, to := j.cluster.End(c.from.addr), j.cluster.WithNames(j.cluster.End(c.to.addr), names...)
-	if to.Pod && to.NamedPorts == nil && c.proto.HasPorts() && slices.ContainsFunc(j.rules(from, to), namesPort) {
+	if to.Pod && to.NamedPorts == nil && c.proto.HasPorts() && (j.namesPort(from, types.Egress) || j.namesPort(to, types.Ingress)) {
 		return e, errPorts
 	}
 	q := j.cluster.Question(from, to)
@@ -203,8 +206,21 @@ func (j *judge) rules(from, to simulate.End) (all []policy.ResolvedRule) {
 	return all
 }
 
-func namesPort(r policy.ResolvedRule) bool {
-	return slices.ContainsFunc(r.Ports, func(p types.Port) bool { return p.Name != "" })
+// namesPort reports whether a rule of an end has a named port.
+func (j *judge) namesPort(e simulate.End, dir types.Direction) bool {
+	if !e.Pod {
+		return false
+	}
+
+	d := j.cluster.Policy(e).Direction(dir)
+	names, isKnown := j.namesPorts[d]
+	if !isKnown {
+		names = slices.ContainsFunc(d.Rules, func(r policy.ResolvedRule) bool {
+			return slices.ContainsFunc(r.Ports, func(p types.Port) bool { return p.Name != "" })
+		})
+		j.namesPorts[d] = names
+	}
+	return names
 }
 
 // headersMatter reports whether a denied request would pass with the headers that some rule asks for.

@@ -33,11 +33,16 @@ type Unused struct {
 // part is a rule that is narrowed to one peer or port, or else whole.
 type part struct {
 	Unused
+	isolation
 	whole     *part
-	policy    *types.Policy
-	direction types.Direction
 	used      bool
 	blockedBy string // the verdict of another engine on a connection that it matches
+}
+
+// isolation is one direction of a policy.
+type isolation struct {
+	policy    *types.Policy
+	direction types.Direction
 }
 
 // FindUnused judges by the present policies, because the positions of recorded rules shift with each edit.
@@ -93,9 +98,16 @@ func FindUnused(all []*traffic.Connection, s simulate.Sketch) (found []Unused, e
 		}
 	})
 
-	for _, p := range withoutCopies(parts) {
+	distinct := withoutCopies(parts)
+	hasPod := r.recordedSubjects(s.Policies, j)
+	hasUsedRule := map[isolation]bool{}
+	for _, p := range parts {
+		hasUsedRule[p.isolation] = hasUsedRule[p.isolation] || p.used
+	}
+
+	for _, p := range distinct {
 		if !p.used && p.whole == nil {
-			p.Caution = r.cautionFor(p, parts, j)
+			p.Caution = p.caution(hasPod[p.policy.Subject.Key()], hasUsedRule[p.isolation])
 		}
 		if !p.used && (p.whole == nil || p.whole.used) {
 			p.BlockedBy = p.blockedBy
@@ -131,16 +143,35 @@ func withoutCopies(parts []*part) (distinct []*part) {
 	return distinct
 }
 
-func (r *Recording) cautionFor(p *part, parts []*part, j *judge) string {
+// recordedSubjects returns the keys of the policies' selectors that match a recorded end of this cluster.
+func (r *Recording) recordedSubjects(policies []*types.Policy, j *judge) map[string]bool {
+	index := types.NewSubjectIndex(policies)
+	recorded := map[string]bool{}
+	for _, e := range r.ends {
+		if mesh.PeerOf(e.Pod) != "" {
+			continue
+		}
+
+		own := j.labelsOf(e)
+		for _, p := range index.Candidates(own) {
+			if p.Subject.Matches(own) {
+				recorded[p.Subject.Key()] = true
+			}
+		}
+	}
+	return recorded
+}
+
+// caution says why an unused rule cannot simply be deleted.
+func (p *part) caution(hasRecordedPod, hasUsedRule bool) string {
 	var cautions []string
-	selected := func(e *end) bool { return mesh.PeerOf(e.Pod) == "" && p.policy.Subject.Matches(j.labelsOf(e)) }
-	if !slices.ContainsFunc(slices.Collect(maps.Values(r.ends)), selected) {
+	if !hasRecordedPod {
 		cautions = append(cautions, "the record has no pod that its policy selects")
 	}
 
 	isFixed := func(r types.Rule) bool { return pernamespace.IsFixedRule(p.policy, r) }
 	isolates := p.policy.Isolates(p.direction) && !slices.ContainsFunc(p.policy.Rules, isFixed)
-	if isolates && !slices.ContainsFunc(parts, func(o *part) bool { return o.used && o.policy == p.policy && o.direction == p.direction }) {
+	if isolates && !hasUsedRule {
 		cautions = append(cautions, fmt.Sprintf("keep the policy's isolation of %s, or the pods may become open", p.direction))
 	}
 	return strings.Join(cautions, "; ")
@@ -169,8 +200,7 @@ func splitRules(policies []*types.Policy) (split []*types.Policy, parts []*part)
 				parts = append(parts, &part{
 					Unused:    Unused{Rule: rule.Ref.String(), Peer: peer, Port: port},
 					whole:     whole,
-					policy:    p,
-					direction: rule.Direction,
+					isolation: isolation{p, rule.Direction},
 				})
 				narrowed.Ref.Part = len(parts)
 				narrowed.L7 = nil

@@ -293,7 +293,7 @@ func (c *classifier) govern() {
 		}
 		e, known := ends[0], len(lists)
 		list := []int{bit(e.Labels.HasReserved(labels.NameInit))} // isolated without a policy
-		for _, p := range c.subjects.of(e.Labels) {
+		for _, p := range c.subjects.Candidates(e.Labels) {
 			if p.Subject.Matches(e.Labels) {
 				list, c.inhabited[p.Subject.Key()] = append(list, place[p]), true
 			}

@@ -29,7 +29,7 @@ type Cluster struct {
 	byName      map[string][]End // in the order of addresses
 	hostPods    map[string][]End // ends of nodes, by the name of a pod in their network
 	policies    map[string]*policy.SelectorPolicy
-	subjects    *subjects
+	subjects    *types.SubjectIndex
 	lists       policy.Lists
 	selected    bool // see selectPeers
 	judgesNodes bool // there are host policies
@@ -52,11 +52,11 @@ func New(w World, n *Numbers) (*Cluster, error) {
 		world: w, numbers: cmp.Or(n, &Numbers{}), inside: map[netip.Prefix]identity.NumericIdentity{},
 		ends: make(map[netip.Addr]*End, 2*len(w.Pods)), byName: make(map[string][]End, len(w.Pods)), hostPods: map[string][]End{},
 		policies: map[string]*policy.SelectorPolicy{}, states: map[string]policy.MapState{}, shared: map[string]policy.MapState{},
-		possible: map[string][]*types.Policy{}, subjects: newSubjects(w.Policies), rules: make(map[string]types.RuleID, 4*len(w.Policies)),
+		possible: map[string][]*types.Policy{}, subjects: types.NewSubjectIndex(w.Policies), rules: make(map[string]types.RuleID, 4*len(w.Policies)),
 	}
 	c.gateways = newGateways(w)
 	c.frontends = sync.OnceValue(func() Frontends { return NewFrontends(w.Catalog.Services) })
-	c.lists = longLists(w.Policies)
+	c.lists = policy.LongLists(w.Policies)
 	c.nameSelectors = types.NameSelectors(w.Policies)
 	c.judgesNodes = slices.ContainsFunc(w.Policies, func(p *types.Policy) bool { return p.Nodes })
 	ids := identity.ReservedIdentities()
@@ -100,19 +100,6 @@ func New(w World, n *Numbers) (*Cluster, error) {
 		}
 	}
 	return c, nil
-}
-
-// longLists prepares the policies that have a long list of peers, so that an address is not compared with each block.
-func longLists(policies []*types.Policy) policy.Lists {
-	const long = 256
-
-	var names policy.Names
-	for _, p := range policies {
-		if slices.ContainsFunc(p.Rules, func(r types.Rule) bool { return len(r.Peers) >= long }) {
-			names.Count(p, 1)
-		}
-	}
-	return names.Lists()
 }
 
 // add makes an end per address.
@@ -218,7 +205,7 @@ func (c *Cluster) Policy(e End) *policy.SelectorPolicy {
 		if !e.Pod {
 			subject = policy.Subject{Identity: identity.ReservedHost, Labels: e.Subject}
 		}
-		sp = policy.Resolve(subject, c.subjects.of(subject.Labels), c.world.Mode, c.number).WithLists(c.lists)
+		sp = policy.Resolve(subject, c.subjects.Candidates(subject.Labels), c.world.Mode, c.number).WithLists(c.lists).WithRuleIndex()
 		c.policies[e.Name] = sp
 	}
 	return sp

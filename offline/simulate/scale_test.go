@@ -42,7 +42,7 @@ func TestAPodIsNotComparedWithThePoliciesOfOtherNamespaces(t *testing.T) {
 	s.Policies = append(s.Policies, everywhere)
 	c := build(t, s)
 	ends, _ := c.Ends("ns-7/0")
-	require.Equal(t, []*types.Policy{s.Policies[7], everywhere}, c.subjects.of(ends[0].Labels))
+	require.Equal(t, []*types.Policy{s.Policies[7], everywhere}, c.subjects.Candidates(ends[0].Labels))
 }
 
 func TestNoPolicyThatSelectsAPodIsPassedOver(t *testing.T) {
@@ -66,7 +66,7 @@ func TestNoPolicyThatSelectsAPodIsPassedOver(t *testing.T) {
 		selecting := func(ps []*types.Policy) []*types.Policy {
 			return slices.DeleteFunc(slices.Clone(ps), func(p *types.Policy) bool { return !p.Subject.Matches(a) })
 		}
-		want, got := selecting(policies), selecting(newSubjects(policies).of(a))
+		want, got := selecting(policies), selecting(types.NewSubjectIndex(policies).Candidates(a))
 		if !slices.Equal(want, got) {
 			t.Fatalf("%d policies select the pod, found were %d", len(want), len(got))
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/weirnet/weir/pkg/mesh"
 	"github.com/weirnet/weir/pkg/policy/clauses"
 	"github.com/weirnet/weir/pkg/policy/pernamespace"
+	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/util/spell"
 )
 
@@ -64,9 +65,10 @@ func (q Check) withdrawn(workloads []clauses.Workload) []string {
 // untightened names the tightened workloads that a policy of the user opens.
 func (q Check) untightened(workloads []clauses.Workload) (list warnings.List) {
 	levels := pernamespace.LevelsOf(q.Staged.Policies)
+	index := types.NewSubjectIndex(q.Staged.Policies)
 	opened := map[string][]string{} // by the text about a rule
 	for _, w := range workloads {
-		for _, o := range levels.Openings(w.Labels, q.Staged.Policies) {
+		for _, o := range levels.Openings(w.Labels, index.Candidates(w.Labels)) {
 			text := o.Rule.Ref.Resource.String() + " " + o.Text
 			opened[text] = append(opened[text], w.Name)
 		}

@@ -5,7 +5,8 @@
 //
 // A Label is source:key=value. A LabelArray is a sorted, immutable set whose
 // Key is one unambiguous string. A Selector is a list of requirements. A Filter splits a
-// set into identity-relevant labels and informational ones.
+// set into identity-relevant labels and informational ones. A SelectorIndex finds, among many
+// selectors, those that may match a set.
 //
 // # Neighbours
 //

@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // Filter says which labels take part in an identity. The rule that matches the
@@ -60,15 +61,19 @@ var (
 
 // DefaultFilter returns the built-in rules alone.
 func DefaultFilter() *Filter {
-	f := &Filter{}
+	return &Filter{rules: slices.Clone(builtInRules())}
+}
+
+// builtInRules compiles the expressions once.
+var builtInRules = sync.OnceValue(func() (rules []filterRule) {
 	for _, e := range defaultInclude {
-		f.rules = append(f.rules, builtInRule(e, false))
+		rules = append(rules, builtInRule(e, false))
 	}
 	for _, e := range defaultExclude {
-		f.rules = append(f.rules, builtInRule(e, true))
+		rules = append(rules, builtInRule(e, true))
 	}
-	return f
-}
+	return rules
+})
 
 // builtInRule avoids the expression where it can, because a comparison of texts is much faster.
 func builtInRule(expr string, exclude bool) filterRule {

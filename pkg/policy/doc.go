@@ -37,6 +37,7 @@
 //
 // Outside prefixes that exactly the same rules select may share one identity (leaders.go), and a rule with many blocks
 // is matched through one sorted list (lists.go). So a long list costs each subject a few lines.
+// Many selectors, of one rule or of many (ruleindex.go), get an index, so a connection is not compared with each of them.
 //
 // The emergency switch takes the place of a default deny (allowall.go).
 //

@@ -7,24 +7,29 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/types"
 )
 
-// longList is the number of blocks from which a rule is matched through its list. Tests lower it.
+// longList is the number of blocks from which a rule is matched through its list, and that of other peers or of rules
+// from which they get an index. Tests lower it.
 var longList = 16
 
 // everyPrefix selects all prefix identities. A subject with a long list follows these two peers,
 // instead of one for each block.
 var everyPrefix = blockPeers([]netip.Prefix{netip.MustParsePrefix("0.0.0.0/0"), netip.MustParsePrefix("::/0")}, true)
 
-// list is the blocks of one rule. It is made once, and all subjects use it. Immutable.
+// list is the peers of one rule. It is made once, and all subjects use it. Immutable.
 type list struct {
 	key     [sha256.Size]byte // equal for lists that select the same outside prefixes in the same way
 	blocks  []*types.CIDRPeer // canonical, in the order of comparePrefixes
 	lengths []int             // of the blocks, each once
-	others  []types.Peer      // the rule's peers that are no blocks
+	others  []types.Peer      // the rule's remaining peers
 	samples []types.Peer      // others, and one block of each sort that unidentified peers tell apart
+
+	selectors   *labels.SelectorIndex // of others; nil if they are few
+	hasWildcard bool                  // among others
 }
 
 // comparePrefixes sorts a canonical prefix directly before those inside it.
@@ -56,7 +61,27 @@ func newList(peers []types.Peer) *list {
 
 	slices.SortFunc(l.blocks, func(a, b *types.CIDRPeer) int { return comparePrefixes(a.Prefix, b.Prefix) })
 	l.summarise()
+	l.indexOthers()
 	return l
+}
+
+// indexOthers derives selectors and hasWildcard.
+func (l *list) indexOthers() {
+	l.hasWildcard = slices.ContainsFunc(l.others, IsWildcard)
+	if len(l.others) >= longList {
+		l.selectors = labels.NewSelectorIndex(selectorsOf(l.others))
+	}
+}
+
+// selectorsOf returns a selector for each peer. That of a block or an entity is empty, so an index always has it as a candidate.
+func selectorsOf(peers []types.Peer) []labels.Selector {
+	selectors := make([]labels.Selector, len(peers))
+	for i, p := range peers {
+		if p.Labels != nil {
+			selectors[i] = *p.Labels
+		}
+	}
+	return selectors
 }
 
 // summarise derives the other fields from the blocks.
@@ -113,6 +138,27 @@ func (r *ResolvedRule) singlePeers() []types.Peer {
 	return r.Peers
 }
 
+// selectorIndex returns the index of singlePeers, or nil.
+func (r *ResolvedRule) selectorIndex() *labels.SelectorIndex {
+	if r.list == nil {
+		return nil
+	}
+	return r.list.selectors
+}
+
+// peersThatMaySelect returns, in their order, the peers whose named ports may concern one of the two identities of a peer.
+func (r *ResolvedRule) peersThatMaySelect(x *Index, id, prefixID identity.NumericIdentity) (peers []types.Peer) {
+	index := r.selectorIndex()
+	if index == nil {
+		return peersOf(&r.Rule)
+	}
+
+	for _, i := range index.Candidates(x.labelsOfPeer(id, prefixID)) {
+		peers = append(peers, r.list.others[i])
+	}
+	return peers
+}
+
 // samplePeers returns a few peers that cover the same unidentified peers as all of the rule.
 func (r *ResolvedRule) samplePeers() []types.Peer {
 	if r.list != nil {
@@ -124,6 +170,39 @@ func (r *ResolvedRule) samplePeers() []types.Peer {
 // Lists has the long lists of some policies, each by the first peer of its rule. It must not be changed.
 type Lists map[*types.Peer]*list
 
+// LongLists returns the lists for a caller that matches many connections against a fixed set of policies.
+func LongLists(policies []*types.Policy) Lists {
+	lists := Lists{}
+	for _, p := range policies {
+		for i := range p.Rules {
+			if peers := p.Rules[i].Peers; len(peers) >= longList && lists[&peers[0]] == nil {
+				lists[&peers[0]] = listForMatching(peers)
+			}
+		}
+	}
+	return lists
+}
+
+// listForMatching leaves blocks among the other peers unless they are very many,
+// because a map state tries every prefix identity on the blocks of a list.
+func listForMatching(peers []types.Peer) *list {
+	const manyBlocks = 256
+
+	blocks := 0
+	for _, p := range peers {
+		if p.CIDR != nil && p.CIDR.Prefix.IsValid() {
+			blocks++
+		}
+	}
+	if blocks >= manyBlocks {
+		return newList(peers)
+	}
+
+	l := &list{others: peers, samples: peers}
+	l.indexOthers()
+	return l
+}
+
 // WithLists returns the policy with its long rules matched through their lists. The verdicts stay the same.
 func (sp *SelectorPolicy) WithLists(lists Lists) *SelectorPolicy {
 	if len(lists) == 0 {
@@ -134,18 +213,34 @@ func (sp *SelectorPolicy) WithLists(lists Lists) *SelectorPolicy {
 	for _, d := range []*DirectionPolicy{&out.Ingress, &out.Egress} {
 		d.Rules = slices.Clone(d.Rules)
 		for i := range d.Rules {
-			if r := &d.Rules[i]; len(r.Peers) > 0 && len(r.named) == 0 { // named ports are looked up for each block
-				r.list = lists[&r.Peers[0]]
-			}
+			d.Rules[i].list = lists.of(&d.Rules[i])
 		}
+	}
+	if sp.ofEngine != nil {
+		out.ofEngine = sp.ofEngine.WithLists(lists)
 	}
 	return &out
 }
 
+// of returns the list through which a rule is matched, or nil.
+func (lists Lists) of(r *ResolvedRule) *list {
+	if len(r.Peers) == 0 {
+		return nil
+	}
+
+	l := lists[&r.Peers[0]]
+	if l.hasBlocks() && len(r.named) > 0 { // named ports are looked up for each block
+		return nil
+	}
+	return l
+}
+
+func (l *list) hasBlocks() bool { return l != nil && l.blocks != nil }
+
 // FollowedPeers is Peers, with everyPrefix in the place of each long list. The map state changes only if their matches do.
 func (sp *SelectorPolicy) FollowedPeers() iter.Seq2[types.Peer, bool] {
 	return sp.peersBy(func(r *ResolvedRule) []types.Peer {
-		if r.list != nil {
+		if r.list.hasBlocks() {
 			return slices.Concat(r.list.others, everyPrefix)
 		}
 		return r.Peers

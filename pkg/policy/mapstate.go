@@ -216,7 +216,7 @@ func (b *builder) eachSelected(r *ResolvedRule, emit func(identity.NumericIdenti
 			emit(id)
 		}
 	}
-	if r.list == nil {
+	if !r.list.hasBlocks() {
 		return
 	}
 	for _, family := range everyPrefix {
@@ -238,7 +238,10 @@ func (b *builder) putUnder(id identity.NumericIdentity, v view, p portKey, e typ
 
 // anybody reports whether the rule's peers include the wildcard.
 func (r *ResolvedRule) anybody() bool {
-	return r.Peers == nil || slices.ContainsFunc(r.singlePeers(), IsWildcard)
+	if r.list != nil {
+		return r.list.hasWildcard
+	}
+	return r.Peers == nil || slices.ContainsFunc(r.Peers, IsWildcard)
 }
 
 func (k portKey) key(id identity.NumericIdentity, v view) types.Key {

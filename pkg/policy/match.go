@@ -30,8 +30,7 @@ func (sp *SelectorPolicy) Matching(earlier []Match, x *Index, dir types.Directio
 	d, out := sp.Direction(dir), slices.Grow(earlier[:0], 2) // usually one rule and the default
 	packet := portKey{proto, dport, 16}
 	out = d.appendPrecautions(out, id, packet) // of equal lines, that of the identity wins
-	for i := range d.Rules {
-		r := &d.Rules[i]
+	for r := range d.rulesThatMaySelect(x, id, prefixID) {
 		if k, e, ok := r.match(x, dir, id, prefixID, packet); ok {
 			out = append(out, Match{Ref: r.Ref, Tier: r.Tier, Entry: e, Key: k, lastStage: r.lastStage})
 		}
@@ -94,7 +93,7 @@ func (r *ResolvedRule) match(x *Index, dir types.Direction, id, prefixID identit
 		if name.Proto != packet.proto {
 			continue
 		}
-		for _, peer := range peersOf(&r.Rule) {
+		for _, peer := range r.peersThatMaySelect(x, id, prefixID) {
 			x.eachNamedAt(peer, name, []identity.NumericIdentity{id, prefixID}, func(at identity.NumericIdentity, number uint16, exact bool) {
 				if number != packet.port || at != id && at != prefixID {
 					return
@@ -115,8 +114,22 @@ func (r *ResolvedRule) selects(x *Index, id identity.NumericIdentity) bool {
 		return true
 	}
 	k := x.get(id)
-	if k != nil && r.list != nil && r.list.selects(k) {
+	if k == nil {
+		return false
+	}
+	if r.list != nil && r.list.selects(k) {
 		return true
 	}
-	return k != nil && slices.ContainsFunc(r.singlePeers(), func(p types.Peer) bool { return !IsWildcard(p) && k.matches(p) })
+
+	matches := func(p types.Peer) bool { return !IsWildcard(p) && k.matches(p) }
+	index := r.selectorIndex()
+	if index == nil {
+		return slices.ContainsFunc(r.singlePeers(), matches)
+	}
+	for i := range index.UnsortedCandidates(k.labels) {
+		if matches(r.list.others[i]) {
+			return true
+		}
+	}
+	return false
 }

@@ -45,7 +45,7 @@ type ResolvedRule struct {
 	named      []types.NamedPort          // at egress: the numbers depend on the destination
 	unresolved []types.NamedPort          // at ingress: names that the subject does not have
 	planes     []identity.NumericIdentity // of the unidentified peers that it selects
-	list       *list                      // of its blocks, if they are many; see WithLists
+	list       *list                      // of its peers, if they are many; see WithLists
 	original   *types.Rule                // of a rule for a stand-in: the one that it extends
 }
 
@@ -89,7 +89,8 @@ type DirectionPolicy struct {
 	// Conflict denies where rules with different parsers match. nil: all have the same parser.
 	Conflict *Default
 
-	precautions []Match // of the rules that may stop an unidentified peer
+	index       *ruleIndex // see WithRuleIndex
+	precautions []Match    // of the rules that may stop an unidentified peer
 	hasDNSRule  bool
 	hasSwitch   bool // see applySwitch
 }

@@ -44,6 +44,8 @@ func newCluster(w *oracle.World, policies []*types.Policy, mode types.Mode) *clu
 	c.prefixes = policy.Prefixes(policies, c.index)
 	if names := namesOf(policies); len(policies)%2 == 1 { // so every property holds with sharing and without
 		c.leaders, c.lists = names.Leaders(1), names.Lists()
+	} else if len(policies)%4 == 2 { // and with an index of selectors
+		c.lists = policy.LongLists(policies)
 	}
 	added := identity.IdentityMap{}
 	for p, blocks := range c.prefixes {
@@ -116,7 +118,7 @@ func (c *cluster) numberOf(r types.RuleRef) types.RuleID {
 
 func (c *cluster) resolve(p oracle.Pod) *policy.SelectorPolicy {
 	s := policy.Subject{Identity: c.number(p.Labels), Labels: p.Labels, NamedPorts: p.NamedPorts}
-	return policy.Resolve(s, c.policies, c.mode, c.numberOf).WithLists(c.lists)
+	return policy.Resolve(s, c.policies, c.mode, c.numberOf).WithLists(c.lists).WithRuleIndex()
 }
 
 // addrs returns every address of the world, and two of nobody.

@@ -21,8 +21,21 @@ type Set struct {
 
 // Uncovered returns the clauses of which no single one of the set says as much or more.
 func (s Set) Uncovered(all []Clause) []Clause {
-	return slices.DeleteFunc(Without(all, s.Clauses), func(narrow Clause) bool {
-		return slices.ContainsFunc(s.Clauses, func(wide Clause) bool { return s.covers(wide, narrow) })
+	reworded := Without(all, s.Clauses)
+	if len(reworded) == 0 {
+		return reworded
+	}
+
+	x := newIndex(s.Clauses)
+	return slices.DeleteFunc(reworded, func(narrow Clause) bool {
+		covers := func(wide Clause) bool { return s.covers(wide, narrow) }
+		if x.has(x.WiderCandidates(narrow.Policy.Subject), covers) {
+			return true
+		}
+
+		// A subject that covers the clause only by the known pods matches each of them, so also the first.
+		first := slices.IndexFunc(s.Pods, narrow.Policy.Subject.Matches)
+		return first >= 0 && x.has(x.Candidates(s.Pods[first]), covers)
 	})
 }
 

@@ -31,56 +31,84 @@ type Change struct {
 // A namespace limits the list to the policies that may select its pods.
 func (change Change) Withdrawn(namespace string) []string {
 	old, now := Of(change.Before...), Of(change.After...)
-	isElsewhere := func(c Clause) bool {
+	oldIndex, nowIndex := newIndex(old), newIndex(now)
+	workloadsOf := change.workloadsByPolicy()
+	isHere := func(c Clause) bool {
 		own := Namespace(c.Policy.Subject)
-		return namespace != "" && own != "" && own != namespace
+		return namespace == "" || own == "" || own == namespace
 	}
 
 	lost := losses{}
-	isolating := slices.DeleteFunc(slices.Clone(now), func(c Clause) bool { return !c.deniesByDefault() })
-	for _, c := range slices.DeleteFunc(Set{Clauses: now}.Uncovered(old), isElsewhere) {
-		if !c.Allows() {
-			continue
-		}
-
+	isolating := where(now, Clause.deniesByDefault)
+	allows := where(old, func(c Clause) bool { return c.Allows() && isHere(c) })
+	for _, c := range (Set{Clauses: now}).Uncovered(allows) {
 		needsNoIsolation := change.Mode == types.ModeAlways || c.Rule.Tier.Ordered()
-		mayLose := func(pod labels.LabelArray) bool { return needsNoIsolation || isIsolated(pod, c.Direction, isolating) }
+		mayLose := func(pod labels.LabelArray) bool { return needsNoIsolation || nowIndex.isolates(pod, c.Direction) }
 		if needsNoIsolation || mayBeIsolated(c, isolating) {
-			lost.add(c, change.affected(c, now, mayLose), fmt.Sprintf("which %s allows at %s today", c.Policy.Resource, c.Direction))
+			subject := affected(c, workloadsOf[c.Policy], nowIndex, mayLose)
+			lost.add(c, subject, fmt.Sprintf("which %s allows at %s today", c.Policy.Resource, c.Direction))
 		}
 	}
 
+	isReplaced := map[string]bool{}
+	for _, p := range change.Before {
+		isReplaced[p.Resource.ID()] = true
+	}
+	restrictions := where(now, func(c Clause) bool {
+		if c.Rule == nil {
+			return isReplaced[c.Policy.Resource.ID()] && isHere(c)
+		}
+		return c.Rule.Verdict == types.Deny && isHere(c)
+	})
+
 	var lines []string
 	anyPod := func(labels.LabelArray) bool { return true }
-	for _, c := range slices.DeleteFunc(Set{Clauses: old}.Uncovered(now), isElsewhere) {
-		isReplaced := func(p *types.Policy) bool { return p.Resource.ID() == c.Policy.Resource.ID() }
-		switch {
-		case c.Rule == nil && slices.ContainsFunc(change.Before, isReplaced):
-			if subject := change.affected(c, old, anyPod); subject != "" {
-				lines = append(lines, fmt.Sprintf("any other %s of %s, which %s would isolate", c.Direction, subject, c.Policy.Resource))
-			}
-		case c.Rule != nil && c.Rule.Verdict == types.Deny:
-			lost.add(c, change.affected(c, old, anyPod), fmt.Sprintf("which %s would deny at %s", c.Policy.Resource, c.Direction))
+	for _, c := range (Set{Clauses: old}).Uncovered(restrictions) {
+		switch subject := affected(c, workloadsOf[c.Policy], oldIndex, anyPod); {
+		case c.Rule != nil:
+			lost.add(c, subject, fmt.Sprintf("which %s would deny at %s", c.Policy.Resource, c.Direction))
+		case subject != "":
+			lines = append(lines, fmt.Sprintf("any other %s of %s, which %s would isolate", c.Direction, subject, c.Policy.Resource))
 		}
 	}
 
 	return slices.Sorted(slices.Values(append(lines, lost.lines()...)))
 }
 
-// affected names the workloads of a clause that pass a test, and for which the other version has nothing like it.
+func where(all []Clause, meets func(Clause) bool) []Clause {
+	return slices.DeleteFunc(slices.Clone(all), func(c Clause) bool { return !meets(c) })
+}
+
+// workloadsByPolicy returns those that each policy of both versions selects.
+func (change Change) workloadsByPolicy() map[*types.Policy][]Workload {
+	selected := map[*types.Policy][]Workload{}
+	for _, version := range [][]*types.Policy{change.Before, change.After} {
+		// The versions may share policies.
+		unseen := slices.DeleteFunc(slices.Clone(version), func(p *types.Policy) bool { return selected[p] != nil })
+		x := types.NewSubjectIndex(unseen)
+		for _, w := range change.Workloads {
+			for _, p := range x.Candidates(w.Labels) {
+				if p.Selects(w.Labels) {
+					selected[p] = append(selected[p], w)
+				}
+			}
+		}
+	}
+	return selected
+}
+
+// affected names the selected workloads of a clause that pass a test, and for which the other version has nothing like it.
 // It returns "" if there are none. It keeps a plain selector whose workloads are all affected, and any whose
 // workloads are not known, because they may still come.
-func (change Change) affected(c Clause, otherVersion []Clause, matters func(pod labels.LabelArray) bool) string {
+func affected(c Clause, selected []Workload, otherVersion index, matters func(pod labels.LabelArray) bool) string {
 	selector := c.Policy.Subject
-	selected := slices.DeleteFunc(slices.Clone(change.Workloads), func(w Workload) bool { return !c.Policy.Selects(w.Labels) })
 	if len(selected) == 0 {
 		return Describe(selector)
 	}
 
-	others := Set{Clauses: slices.DeleteFunc(slices.Clone(otherVersion), func(o Clause) bool { return !MayOverlap(o.Policy.Subject, selector) })}
 	var names []string
 	for _, w := range selected {
-		if matters(w.Labels) && !others.CoversFor(w.Labels, c) {
+		if matters(w.Labels) && !otherVersion.coversFor(w.Labels, c) {
 			names = append(names, w.Name)
 		}
 	}
@@ -132,8 +160,11 @@ func (l losses) lines() (lines []string) {
 
 func distinct(texts []string) []string { return slices.Compact(slices.Sorted(slices.Values(texts))) }
 
-func isIsolated(pod labels.LabelArray, direction types.Direction, isolating []Clause) bool {
-	return slices.ContainsFunc(isolating, func(c Clause) bool { return c.Direction == direction && c.Policy.Selects(pod) })
+// isolates reports whether a clause may deny the calls of a pod that no ordinary rule allows.
+func (x index) isolates(pod labels.LabelArray, direction types.Direction) bool {
+	return x.has(x.Candidates(pod), func(c Clause) bool {
+		return c.Direction == direction && c.deniesByDefault() && c.Policy.Selects(pod)
+	})
 }
 
 // deniesByDefault reports whether the clause may deny what no ordinary rule allows.

@@ -21,6 +21,9 @@ type Namespaces map[string]map[string]string
 // It goes by the selectors, so it also finds those whose pods do not run now.
 func (n Namespaces) Closing(pods labels.Selector, policies []*types.Policy) (closing []*types.Policy) {
 	for _, p := range policies {
+		if _, isHere := n[p.Resource.Namespace]; !isHere && p.Resource.Namespace != "" {
+			continue
+		}
 		if closesIngress(p) && clauses.MayOverlap(pods, p.Subject) && n.hasSubjectOf(p) {
 			closing = append(closing, p)
 		}

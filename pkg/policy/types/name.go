@@ -132,6 +132,9 @@ func NameSelectors(policies []*Policy) (out []NameMatch) {
 
 // Selecting returns those of the selectors that match one of the names, in their order.
 func Selecting(selectors []NameMatch, names ...string) (out []NameMatch) {
+	if len(names) == 0 {
+		return nil
+	}
 	for _, m := range selectors {
 		if slices.ContainsFunc(names, m.Matches) {
 			out = append(out, m)
