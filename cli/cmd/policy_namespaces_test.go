@@ -368,7 +368,7 @@ func TestAGroupReplacesThePoliciesOfItsMembers(t *testing.T) {
 
 	grouped := s.suggest(flags...)
 	assert.Contains(t, grouped, "stays open: all calls between the namespaces with the label purpose=preview")
-	assert.Contains(t, grouped, "also closes: pr-1, pr-2\n")
+	assert.NotContains(t, grouped, "also closes", "the members were closed before")
 	assert.Equal(t, []string{"policies/all-purpose-preview/namespace.yaml", "policies/data/namespace.yaml"}, s.files())
 
 	next := sceneApp("pr-3/api")

@@ -35,9 +35,12 @@ func (m *maker) listClosed() (lines []string) {
 		lines = append(lines, m.standing(fmt.Sprintf("calls into %s, except from the recorded namespaces on the recorded ports: %s",
 			spell.Count(len(coarse), "namespace"), fewOf(coarse))))
 	}
+
+	// The first policy of a group changes nothing for a member that had its own.
+	isNoNews := func(member string) bool { return m.isDeleted(member) || m.coarse.levels[member] != pernamespace.Open }
 	for namespace, policy := range m.coarse.policies {
 		if m.isCoarse(namespace) && policy.kept == nil {
-			m.result.Proposal.NewlyClosed = append(m.result.Proposal.NewlyClosed, slices.DeleteFunc(slices.Clone(m.nsGroups.membersOf(namespace)), m.isDeleted)...)
+			m.result.Proposal.NewlyClosed = append(m.result.Proposal.NewlyClosed, slices.DeleteFunc(m.nsGroups.membersOf(namespace), isNoNews)...)
 		}
 	}
 	slices.Sort(m.result.Proposal.NewlyClosed)
