@@ -68,6 +68,6 @@ func (p *planner) podsAround(e *history.End) string {
 func (p *planner) noteWholeNamespace(d denial, additions []Addition) {
 	if slices.ContainsFunc(additions, func(a Addition) bool { return !a.isForWorkload() }) {
 		p.note("%s may then call %s on %s", p.clientsLike(d.Connection), p.podsAround(d.To), d.Ports())
-		p.offerLastingRight(d)
+		p.rememberForOffer(d)
 	}
 }

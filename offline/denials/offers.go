@@ -12,41 +12,53 @@ import (
 	"github.com/weirnet/weir/pkg/util/spell"
 )
 
-// offerLastingRight names the flag with which the client of a call into a coarse namespace would need no further repair.
-func (p *planner) offerLastingRight(d denial) {
-	client := d.Client()
-	if p.offered[client] || mesh.PeerOf(d.Example.FromPod) != "" {
+// rememberForOffer keeps the client of a call into a coarse namespace.
+func (p *planner) rememberForOffer(d denial) {
+	if client := d.Client(); p.offered[client] == nil && mesh.PeerOf(d.Example.FromPod) == "" {
+		p.offered[client] = d.From
+	}
+}
+
+// offerLastingRights names the flags with which the remembered clients would need no further repair.
+func (p *planner) offerLastingRights() {
+	if len(p.offered) == 0 {
 		return
 	}
-	p.offered[client] = true
 
-	own, _ := labels.ParseArray(d.From.Labels...) // the connection was judged with them
-	isMember := func(g pernamespace.Group) bool { return g.Has(pernamespace.NamespaceLabelsOf(own)) }
-	if slices.ContainsFunc(pernamespace.GroupsOf(p.Policies.Policies), isMember) {
-		return
-	}
+	groups := pernamespace.GroupsOf(p.Policies.Policies)
+	roles := p.rolesOfOffered()
+	proposals := pernamespace.ProposeGroups(p.groupCandidates())
 
-	if role := p.roleOf(client); role != "" && !pernamespace.IsTrusted(own, p.Policies.Policies) {
-		p.note("%s (%s) needs a rule for each new port; to let it call every port instead, run weir policy suggest --live --output-dir DIR --trust %[1]s",
-			client.ShortName(), role)
-	}
-	for _, alike := range pernamespace.ProposeGroups(p.groupCandidates()) {
-		if alike.IsSeries() && slices.Contains(alike.Namespaces, client.Namespace) {
-			p.note("%s are alike; to give the next such namespace their rights, run weir policy suggest --live --output-dir DIR --group-namespaces %s",
-				spell.FirstFew(alike.Namespaces, 3), alike.Series)
+	for client, end := range p.offered {
+		own, _ := labels.ParseArray(end.Labels...) // the connection was judged with them
+		isMember := func(g pernamespace.Group) bool { return g.Has(pernamespace.NamespaceLabelsOf(own)) }
+		if slices.ContainsFunc(groups, isMember) {
+			continue
+		}
+
+		if role := roles[client]; role != "" && !pernamespace.IsTrusted(own, p.Policies.Policies) {
+			p.note("%s (%s) needs a rule for each new port; to let it call every port instead, run weir policy suggest --live --output-dir DIR --trust %[1]s",
+				client.ShortName(), role)
+		}
+		for _, alike := range proposals {
+			if alike.IsSeries() && slices.Contains(alike.Namespaces, client.Namespace) {
+				p.note("%s are alike; to give the next such namespace their rights, run weir policy suggest --live --output-dir DIR --group-namespaces %s",
+					spell.FirstFew(alike.Namespaces, 3), alike.Series)
+			}
 		}
 	}
 }
 
-// roleOf counts the denied calls of a client too, because a controller that has moved has no others. The user has chosen this client.
-func (p *planner) roleOf(client workload) inventory.Role {
+// rolesOfOffered counts the denied calls of these clients too, because a controller that has moved has no others.
+// The user has chosen them.
+func (p *planner) rolesOfOffered() map[workload]inventory.Role {
 	recorded := slices.Clone(p.all)
 	for i, c := range recorded {
-		if c.Client() == client {
+		if !c.Passed() && p.offered[c.Client()] != nil {
 			recorded[i] = &traffic.Connection{Row: c.Row}
 		}
 	}
-	return p.Cluster.Roles(recorded)[client]
+	return p.Cluster.Roles(recorded)
 }
 
 // groupCandidates returns the recorded namespaces.

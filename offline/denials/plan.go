@@ -100,7 +100,7 @@ type planner struct {
 
 	configured map[history.Key]inventory.Call // nil unless these are the calls to allow
 	moved      map[history.Key]bool           // the calls whose rules a leftover had
-	offered    map[workload]bool              // see offerLastingRight
+	offered    map[workload]*history.End      // see offerLastingRights
 	isLearning bool
 	clusterDNS []inventory.NameServer // only while learning
 	closed     traffic.Closed         // see wasDeniedLast
@@ -142,7 +142,7 @@ func (q Request) newPlanner(known directory, expected ...*traffic.Connection) (_
 	}
 
 	p := &planner{Request: q, known: known, all: append(q.Cluster.Connections(q.Record), expected...), moved: map[history.Key]bool{}}
-	p.offered = map[workload]bool{}
+	p.offered = map[workload]*history.End{}
 	if p.workload, err = known.find(q.For); err != nil {
 		return nil, fmt.Errorf("--for: %w", err)
 	}
@@ -176,6 +176,7 @@ func (p *planner) complete(chosen, others []denial) (Plan, error) {
 	if err := p.reportOthers(others); err != nil {
 		return Plan{}, err
 	}
+	p.offerLastingRights()
 	p.notePeers()
 
 	p.plan.Additions = withoutPlainLookups(p.plan.Additions)
