@@ -44,7 +44,9 @@ func (a *app) policyDiff() *cobra.Command {
 			if recorded.file != "" && a.format == "markdown" {
 				return usageError{"--replay has no Markdown; give -o table or -o json"}
 			}
-			defer workspace.CollectLess()()
+			if recorded.file == "" { // a recording stays in memory, so its garbage would be several times its size
+				defer workspace.CollectLess()()
+			}
 			old, now, rest, err := o.readSides(args, recorded.file != "", a.progress.step)
 			if err != nil {
 				return err

@@ -143,7 +143,10 @@ func ofNewestFlows(newest NewestFlows) (Recording, error) {
 		err = errors.New(nodeMissing + "weir observe --live --all -o json | weir policy suggest")
 	}
 
-	in := ofEvents(events)
+	in := newRecordingOfEvents()
+	for i := range events {
+		in.addEvent(&events[i], time.Time{})
+	}
 	in.Warnings = []string{"only the agents' newest flows were read, which on a busy node cover seconds; earlier and open connections are missing"}
 	return in, err
 }

@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"time"
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
@@ -28,23 +29,33 @@ type File struct {
 	Warn  func(warning string)
 }
 
-// Read keeps all events in memory.
-func (f File) Read() (Recording, error) {
-	var events []gen.Event
-	record, err := f.scan(func(e *gen.Event, _ int) { events = append(events, *e) })
+// Read sums the events up while it reads them.
+func (f File) Read() (Recording, error) { return f.ReadSince(time.Time{}) }
+
+// ReadSince is Read without the connections that were last seen before a time. The zero time leaves none out.
+func (f File) ReadSince(since time.Time) (Recording, error) {
+	in := newRecordingOfEvents()
+	record, err := f.scan(func(e *gen.Event, _ int) { in.addEvent(e, since) })
 	if err != nil {
 		return Recording{}, err
 	}
 
-	in := Recording{Record: record}
-	if record == nil {
-		in = ofEvents(events)
+	if record != nil {
+		in = Recording{Record: record}
 	}
 	in.source = "FILE"
+	if since.IsZero() {
+		return in, nil
+	}
+
+	in.Record.Set = in.Record.Where(func(row *history.Row) bool { return !row.Last.Before(since) })
+	if since.After(in.Record.Since) {
+		in.Record.Since = since
+	}
 	return in, nil
 }
 
-// ReadForReplay sums the events up while it reads them. It also returns the history, which is empty for events.
+// ReadForReplay is Read for a replay, which counts connections. It also returns the history, which is empty for events.
 func (f File) ReadForReplay() (*replay.Recording, *history.Record, error) {
 	sums := replay.NewRecording()
 	record, err := f.scan(sums.Add)

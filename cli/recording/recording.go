@@ -16,7 +16,7 @@ import (
 // Recording is a history, or events with the rows that they make.
 type Recording struct {
 	Record   *history.Record
-	Events   []gen.Event          // nil for a history
+	Events   *traffic.Events      // nil for a history
 	Cluster  *inventory.Inventory // may be nil
 	Warnings []string
 
@@ -29,14 +29,18 @@ type Recording struct {
 	outsideClientsAreWorld func() bool // asks the agents; nil: there are none
 }
 
-func ofEvents(events []gen.Event) Recording {
-	r := Recording{Record: &history.Record{}, Events: append([]gen.Event{}, events...)}
-	for i := range events {
-		if row, ok := history.RowOf(&events[i], func(string) bool { return true }); ok {
-			r.Record.Add(row)
-		}
+func newRecordingOfEvents() Recording {
+	return Recording{Record: &history.Record{}, Events: &traffic.Events{}}
+}
+
+// addEvent adds an event to its row, and to Events unless it is older than a time.
+func (in *Recording) addEvent(e *gen.Event, since time.Time) {
+	if row, ok := history.RowOf(e, func(string) bool { return true }); ok {
+		in.Record.Add(row)
 	}
-	return r
+	if since.IsZero() || !e.Time.Before(since) {
+		in.Events.Add(e)
+	}
 }
 
 // connections returns those with an end in a namespace; empty: all. Every call must name the same one.

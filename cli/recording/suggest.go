@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/offline/denials"
@@ -20,28 +19,6 @@ import (
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/util/spell"
 )
-
-// ReadSince is Read without the connections that were last seen before a time. The zero time leaves none out.
-func (f File) ReadSince(since time.Time) (Recording, error) {
-	in, err := f.Read()
-	if err != nil || since.IsZero() {
-		return in, err
-	}
-
-	rows := in.Record.Rows()
-	in.Record.Set = history.Set{}
-	for _, row := range rows {
-		if !row.Last.Before(since) {
-			in.Record.Add(*row)
-		}
-	}
-	if since.After(in.Record.Since) {
-		in.Record.Since = since
-	}
-
-	in.Events = slices.DeleteFunc(in.Events, func(e gen.Event) bool { return e.Time.Before(since) })
-	return in, nil
-}
 
 // SuggestAndJudge is Suggest, and also says which workloads are settled.
 func (in Recording) SuggestAndJudge(o suggest.Options) (suggest.Result, suggest.SettledReport, error) {
@@ -71,8 +48,10 @@ func (in Recording) Suggest(o suggest.Options) (r suggest.Result, err error) {
 		r, err = suggest.FromHistory(connections, in.Cluster, o)
 		r.Notes = append(in.Record.Summary(o.Namespace).Lines(), r.Notes...)
 	} else {
-		events := slices.DeleteFunc(in.Events, func(e gen.Event) bool { return isIrrelevant(&e, o.Namespace) || in.isBlocked(&e) })
-		r, err = suggest.From(events, in.Cluster, o)
+		events := slices.DeleteFunc(in.Events.Series(), func(s *traffic.Series) bool {
+			return isIrrelevant(&s.Event, o.Namespace) || in.isBlocked(&s.Event)
+		})
+		r, err = suggest.FromEvents(events, in.Cluster, o)
 	}
 	if err != nil {
 		return r, err

@@ -5,9 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
+	"sync"
 
+	"golang.org/x/sync/errgroup"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	kubeyaml "sigs.k8s.io/yaml"
 
@@ -32,10 +35,16 @@ func (f *Folder) Suggest(p proposal.Proposal) error {
 		deployed[o.ID()] = o
 	}
 
+	superseded := map[[2]string]types.Resource{} // by namespace and name, because the kind may no longer hold the rules
+	for _, former := range slices.Backward(p.Superseded) {
+		superseded[[2]string{former.Namespace, former.Name}] = former
+	}
+	texts := formatAhead(p.Policies)
+
 	// A refusal must list all rules, so the first one does not end the loop.
 	var refused error
-	for _, policy := range p.Policies {
-		at := cmp.Or(places[policy.ID()], places[replacedKind(policy, p).ID()])
+	for i, policy := range p.Policies {
+		at := cmp.Or(places[policy.ID()], places[superseded[[2]string{policy.Namespace, policy.Name}].ID()])
 		existing, isDeployed := deployed[policy.ID()]
 		if at != nil {
 			existing, isDeployed = at.deployed[0], true
@@ -45,7 +54,7 @@ func (f *Folder) Suggest(p proposal.Proposal) error {
 		if policy.IsKept && isDeployed {
 			err = f.extendSuggestion(at, existing, policy)
 		} else {
-			err = f.writeSuggestion(at, isDeployed, policy)
+			err = f.writeSuggestion(at, isDeployed, policy, texts[i])
 		}
 		if _, isRefusal := errors.AsType[*Refusal](err); err != nil && !isRefusal {
 			return err
@@ -61,15 +70,23 @@ func (f *Folder) Suggest(p proposal.Proposal) error {
 	return refused
 }
 
-// replacedKind finds the policy of the same name whose kind can no longer hold the rules. It returns the zero value if there is none.
-func replacedKind(policy proposal.Policy, p proposal.Proposal) types.Resource {
-	i := slices.IndexFunc(p.Superseded, func(former types.Resource) bool {
-		return former.Namespace == policy.Namespace && former.Name == policy.Name
-	})
-	if i < 0 {
-		return types.Resource{}
+// formatAhead returns Policy.Text for each policy. Formatting is slow, so it does that of the new ones now, on all cores.
+func formatAhead(policies []proposal.Policy) (texts []func() (string, error)) {
+	var workers errgroup.Group
+	workers.SetLimit(runtime.GOMAXPROCS(0))
+	for _, policy := range policies {
+		text := sync.OnceValues(policy.Text)
+		texts = append(texts, text)
+		if !policy.IsKept {
+			workers.Go(func() error {
+				_, err := text()
+				return err
+			})
+		}
 	}
-	return p.Superseded[i]
+
+	_ = workers.Wait() // each text returns its error again
+	return texts
 }
 
 // extendSuggestion takes nil for a policy that has no place.
@@ -125,8 +142,8 @@ func (f *Folder) narrow(at *place, deployed k8s.Object, expressions []metav1.Lab
 }
 
 // writeSuggestion takes nil for a policy that has no place.
-func (f *Folder) writeSuggestion(at *place, isDeployed bool, policy proposal.Policy) error {
-	text, err := policy.Text()
+func (f *Folder) writeSuggestion(at *place, isDeployed bool, policy proposal.Policy, format func() (string, error)) error {
+	text, err := format()
 	if err != nil {
 		return err
 	}

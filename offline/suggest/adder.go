@@ -182,7 +182,7 @@ func (a *Adder) flowsOf(c *traffic.Connection, dir types.Direction) ([]flow, err
 		s.to.name = s.names[0]
 	}
 
-	if s.request != nil {
+	if s.isRequest {
 		clear(m.requests)
 		m.request(s, s.flow, dir)
 		s.requests = m.requests[leg{s.key(), dir}]

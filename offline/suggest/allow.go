@@ -11,6 +11,7 @@ import (
 	k8slabels "k8s.io/apimachinery/pkg/labels"
 
 	"github.com/weirnet/weir/api/v1/gen"
+	"github.com/weirnet/weir/offline/traffic"
 	"github.com/weirnet/weir/offline/warnings"
 	"github.com/weirnet/weir/pkg/history"
 	"github.com/weirnet/weir/pkg/labels"
@@ -115,7 +116,7 @@ func allow(e gen.Event, dir types.Direction, around Surroundings, write func(m *
 		}
 	}
 	if e.Type == gen.EventL7 {
-		m.request(&sighting{request: &e}, f, dir)
+		m.request(&sighting{series: &traffic.Series{Event: e}}, f, dir)
 		f.requests = m.requests[leg{f.key(), dir}]
 		if len(f.requests) == 0 {
 			return Result{}, errors.New("no rule can name this request")

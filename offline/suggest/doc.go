@@ -1,6 +1,6 @@
 // Package suggest makes narrow policies that let recorded flows pass, now and after ordinary changes.
 //
-// From takes events in the form of the monitor (api/v1/gen) and returns policy objects. It makes one policy for each
+// FromEvents takes events, which offline/traffic has summed up, and returns policy objects. It makes one policy for each
 // workload, whose selector offline/inventory chooses. The policy isolates the pods in the directions in which events
 // have a verdict, and allows the flows that passed, and DNS if asked. Events of the proxy become HTTP and DNS rules,
 // and an address that the pods looked up becomes toFQDNs. With the objects of a cluster, it also allows the calls that

@@ -149,8 +149,7 @@ func (m *maker) keep(o k8s.Object) *keptPolicy {
 
 // isInDirectory takes an earlier suggestion.
 func (m *maker) isInDirectory(o k8s.Object) bool {
-	written := m.asWritten(o).Resource
-	return slices.ContainsFunc(m.opts.Layout.Existing, func(own k8s.Object) bool { return own.Resource == written })
+	return m.inDirectory[m.asWritten(o).Resource]
 }
 
 // lintCommand returns the command that reads a policy of a file or of the cluster.
@@ -158,13 +157,13 @@ func lintCommand(o k8s.Object) string { return "weir policy lint " + cmp.Or(o.Fi
 
 // warnOfRulesOnlyInCluster does not copy them, because the user may have removed them from the file on purpose.
 func (m *maker) warnOfRulesOnlyInCluster(k *keptPolicy) {
-	i := slices.IndexFunc(m.inventory.Policies(), func(o k8s.Object) bool { return o.ID() == k.ID() })
-	if i < 0 || !k.isInDirectory {
+	applied, isApplied := m.inCluster[k.ID()]
+	if !isApplied || !k.isInDirectory {
 		return
 	}
 
 	options := k8s.Options{ClusterName: m.clusterName()}
-	inCluster, _ := k8s.Translate(m.inventory.Policies()[i], options) // an invalid policy allows nothing
+	inCluster, _ := k8s.Translate(applied, options) // an invalid policy allows nothing
 	inDirectory, _ := k8s.Translate(k.Object, options)
 	for _, c := range (clauses.Set{Clauses: clauses.Of(inDirectory.Policies...)}).Uncovered(clauses.Of(inCluster.Policies...)) {
 		if c.Allows() {

@@ -21,7 +21,10 @@ type evidence struct {
 }
 
 func (s *sighting) evidence() *evidence {
-	e := &evidence{first: s.at, last: s.at, days: 1, service: s.service}
+	e := &evidence{days: 1, service: s.service}
+	if s.series != nil {
+		e.first, e.last = s.series.First, s.series.Last
+	}
 	if s.row != nil {
 		e.first, e.last = s.row.First, s.row.Last
 		e.days = max(1, s.row.Days)

@@ -19,6 +19,13 @@ import (
 
 // readExisting divides the policies of the directory and the cluster into earlier suggestions and the user's own.
 func (m *maker) readExisting() {
+	for _, o := range m.opts.Layout.Existing {
+		m.inDirectory[o.Resource] = true
+	}
+	for _, o := range m.inventory.Policies() {
+		m.inCluster[o.ID()] = o
+	}
+
 	seen := map[string]bool{}
 	options := k8s.Options{ClusterName: m.cluster, References: m.calicoReferences()}
 	for _, o := range slices.Concat(m.opts.Layout.Existing, m.inventory.Policies(), m.calicoPolicies()) {
@@ -33,6 +40,7 @@ func (m *maker) readExisting() {
 
 		translated, err := k8s.Translate(o, options)
 		m.coarse.existing = append(m.coarse.existing, translated.Policies...)
+		m.coarse.isForNamespace[o.ID()] = slices.ContainsFunc(translated.Policies, pernamespace.IsPolicy)
 
 		o = m.asSuggestionOfGroup(o)
 		m.rememberIgnored(o)

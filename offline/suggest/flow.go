@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/offline/traffic"
@@ -109,12 +108,12 @@ type port struct {
 	last   uint16 // of a range, or 0
 }
 
-// tuple is a flow as the packets show it.
+// tuple is a flow as the packets show it, without its source port.
 type tuple struct {
-	src, dst     string
-	sport, dport uint16
-	proto        string
-	kind         uint8 // of ICMP
+	src, dst string
+	dport    uint16
+	proto    string
+	kind     uint8 // of ICMP
 }
 
 // flowKey has everything that a policy can tell of a flow.
@@ -135,7 +134,7 @@ func (f flow) key() flowKey {
 	return flowKey{from: of(f.from), to: of(f.to), port: f.port}
 }
 
-// sighting is an event, or a connection of the history.
+// sighting is a series of events, or a connection of the history.
 type sighting struct {
 	flow
 	outcomes     [2]string // by direction, as in the history; empty: not judged there
@@ -143,16 +142,16 @@ type sighting struct {
 	viaService   bool
 	asksDNSCache bool
 	service      string              // namespace/name, if known
-	at           time.Time           // of an event
+	repeats      int                 // the number of its events after the first
 	note         string              // for its rule
 	names        []string            // of the destination
-	request      *gen.Event          // of the proxy
+	isRequest    bool                // to the proxy; see l7
 	row          *traffic.Connection // nil for an event
 
-	allowedBefore [2]bool    // by direction: a policy that is kept has a rule for it
-	blocked       [2]bool    // by direction: the NetworkPolicies alone deny it
-	deniedByUser  [2]bool    // by direction: the user's policies lack a rule, and it has passed only in audit
-	event         *gen.Event // nil for a row
+	allowedBefore [2]bool         // by direction: a policy that is kept has a rule for it
+	blocked       [2]bool         // by direction: the NetworkPolicies alone deny it
+	deniedByUser  [2]bool         // by direction: the user's policies lack a rule, and it has passed only in audit
+	series        *traffic.Series // nil for a row
 }
 
 // side is one direction of a group.
@@ -174,44 +173,57 @@ type recorded struct {
 	audited  int                                       // events of what passed because its endpoint only audits
 }
 
-// readEvents joins the verdicts of both ends by addresses and ports.
-func (r *recorded) readEvents(events []gen.Event) (all []sighting, err error) {
+// readEvents joins the verdicts of both ends by addresses and ports. A series has passed if one of its connections has.
+func (r *recorded) readEvents(events []*traffic.Series) (all []sighting, err error) {
 	var tuples []tuple
-	denied := map[tuple]bool{}
-	for i, e := range events {
+	denied := map[tuple]map[uint16]bool{} // source ports
+	deny := func(t tuple, ports []uint16) {
+		if denied[t] == nil {
+			denied[t] = map[uint16]bool{}
+		}
+		for _, port := range ports {
+			denied[t][port] = true
+		}
+	}
+
+	for _, series := range events {
+		e := series.Event
 		if !tells(e) {
-			r.skipped++
+			r.skipped += series.Count
 			continue
 		}
 		f, err := flowOf(e)
 		if err != nil {
-			return nil, fmt.Errorf("event %d: %w", i+1, err)
+			return nil, fmt.Errorf("event %d: %w", series.Number, err)
 		}
 		if f.port.number == 0 && f.port.proto.HasPorts() {
-			r.skipped++
+			r.skipped += series.Count
 			continue
 		}
-		t := tuple{e.Source.IP, e.Destination.IP, e.Source.Port, e.Destination.Port, e.Proto, e.IcmpType}
+		t := tuple{e.Source.IP, e.Destination.IP, e.Destination.Port, e.Proto, e.IcmpType}
 		anyBackend := t
 		if anyBackend.dst = f.to.key(); e.Presumed { // the other end's event may have the address of another replica
 			t = anyBackend
 		}
 		s := sighting{flow: f, names: e.Destination.Names, viaService: e.ViaService || e.Destination.Service != ""}
-		s.event = &events[i]
-		s.service, s.at = e.Destination.Service, e.Time
+		s.series, s.repeats = series, series.Count-1
+		s.service = e.Destination.Service
 		s.asksDNSCache = history.AsksDNSCache(&e)
 		if outcome := history.OutcomeOf(&e); e.Type == gen.EventL7 || byPolicy(e) {
 			s.outcomes[directionOf(e)], s.passed = outcome, outcome != history.Denied
 			if e.Type == gen.EventL7 { // a refused request does not deny its connection
-				s.request = &events[i]
+				s.isRequest = true
 			} else if !s.passed {
-				denied[t], denied[anyBackend] = true, true
+				deny(t, series.SourcePorts)
+				deny(anyBackend, series.SourcePorts)
 			}
 		}
 		all, tuples = append(all, s), append(tuples, t)
 	}
+
 	for i, t := range tuples {
-		all[i].passed = all[i].passed && !denied[t]
+		isUndenied := func(port uint16) bool { return !denied[t][port] }
+		all[i].passed = all[i].passed && slices.ContainsFunc(all[i].series.SourcePorts, isUndenied)
 	}
 	return all, nil
 }
@@ -249,7 +261,7 @@ func (m *maker) take(all []sighting) {
 		}
 	}
 
-	seen := make(map[flowKey]*evidence, len(all))
+	seen := map[flowKey]*evidence{}
 	for i := range all {
 		s := &all[i]
 		if s.to.outside() {
@@ -271,9 +283,9 @@ func (m *maker) take(all []sighting) {
 				continue
 			}
 			if m.judge(subject, types.Direction(dir)); outcome == history.Audited {
-				m.audited++
+				m.audited += 1 + s.repeats
 			}
-			for i := 0; s.request != nil && i < len(flows); i++ {
+			for i := 0; s.isRequest && i < len(flows); i++ {
 				m.request(s, flows[i], types.Direction(dir))
 			}
 		}

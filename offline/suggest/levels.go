@@ -11,10 +11,11 @@ import (
 
 // coarseRun is what a run knows about the policies for whole namespaces.
 type coarseRun struct {
-	existing  []*types.Policy // of the directory and the cluster, as they are written
-	levels    pernamespace.Levels
-	isDefault bool // a namespace without suggestions becomes coarse
-	isUsed    bool // some namespace is coarse in this run
+	existing       []*types.Policy // of the directory and the cluster, as they are written
+	isForNamespace map[string]bool // by the ID of an existing policy
+	levels         pernamespace.Levels
+	isDefault      bool // a namespace without suggestions becomes coarse
+	isUsed         bool // some namespace is coarse in this run
 
 	policies     map[string]*namespacePolicy // by namespace, those that it has after this run
 	unselectable map[string][]flow           // by the server's namespace, the calls that no rule for a workload can name
@@ -27,9 +28,10 @@ type coarseRun struct {
 
 func newCoarseRun() *coarseRun {
 	return &coarseRun{
-		policies:     map[string]*namespacePolicy{},
-		unselectable: map[string][]flow{},
-		selected:     map[*workload]bool{},
+		isForNamespace: map[string]bool{},
+		policies:       map[string]*namespacePolicy{},
+		unselectable:   map[string][]flow{},
+		selected:       map[*workload]bool{},
 	}
 }
 
@@ -86,8 +88,7 @@ func (m *maker) isCoarse(namespace string) bool {
 
 // isNamespacePolicy takes an earlier suggestion.
 func (m *maker) isNamespacePolicy(o k8s.Object) bool {
-	id := m.asWritten(o).ID()
-	return slices.ContainsFunc(m.coarse.existing, func(p *types.Policy) bool { return p.Resource.ID() == id && pernamespace.IsPolicy(p) })
+	return m.coarse.isForNamespace[m.asWritten(o).ID()]
 }
 
 // earlierNamespacePolicy returns the position of a namespace's own policy among its earlier suggestions, or -1.

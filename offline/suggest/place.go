@@ -53,7 +53,8 @@ func (s *sighting) connection() *traffic.Connection {
 	if s.row != nil {
 		return s.row
 	}
-	if row, ok := history.RowOf(s.event, func(string) bool { return true }); ok {
+	if row, ok := history.RowOf(&s.series.Event, func(string) bool { return true }); ok {
+		row.First, row.Last = s.series.First, s.series.Last
 		return &traffic.Connection{Row: row}
 	}
 	return nil

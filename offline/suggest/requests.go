@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/pkg/history"
 	"github.com/weirnet/weir/pkg/policy/api"
 	"github.com/weirnet/weir/pkg/policy/k8s"
@@ -32,9 +33,17 @@ const maxRequests, maxRequestBytes = 64, 1000
 // anyRest ends a path that the history has cut down to a prefix. No request has this character.
 const anyRest = "\x00"
 
+// l7 returns the request of a sighting.
+func (s *sighting) l7() gen.FlowRequest {
+	if s.row != nil {
+		return s.row.Event().L7
+	}
+	return s.series.Event.L7
+}
+
 // request records a request to the proxy at one of its ends.
 func (r *recorded) request(s *sighting, f flow, dir types.Direction) {
-	e, widened := s.request, s.row != nil && s.row.Request.Widened
+	q, widened := s.l7(), s.row != nil && s.row.Request.Widened
 	key := leg{f.key(), dir}
 	if r.requests[key] == nil {
 		r.requests[key] = requests{}
@@ -42,32 +51,32 @@ func (r *recorded) request(s *sighting, f flow, dir types.Direction) {
 	if s.outcomes[dir] == history.Denied || s.allowedBefore[dir] {
 		return
 	}
-	name, err := types.ParseNameMatch(e.L7.Query)
+	name, err := types.ParseNameMatch(q.Query)
 	switch {
-	case widened && e.L7.Protocol == "HTTP":
-		r.requests[key][e.L7.Method+" "+strings.ToValidUTF8(e.L7.Path, "")+anyRest] = true
-	case widened && e.L7.Protocol == "DNS":
+	case widened && q.Protocol == "HTTP":
+		r.requests[key][q.Method+" "+strings.ToValidUTF8(q.Path, "")+anyRest] = true
+	case widened && q.Protocol == "DNS":
 		r.requests[key][string(cmp.Or(name, types.AnyName))] = true
-	case e.L7.Protocol == "TLS" && f.port.proto == wtypes.ProtoTCP:
-		r.requests[key][tlsPrefix+e.L7.ServerName] = true
-	case l7.IsToken(e.L7.Method) && f.port.proto == wtypes.ProtoTCP:
-		path, _, _ := strings.Cut(e.L7.Path, "?")
-		if e.L7.Status == 101 {
-			r.upgraded++
+	case q.Protocol == "TLS" && f.port.proto == wtypes.ProtoTCP:
+		r.requests[key][tlsPrefix+q.ServerName] = true
+	case l7.IsToken(q.Method) && f.port.proto == wtypes.ProtoTCP:
+		path, _, _ := strings.Cut(q.Path, "?")
+		if q.Status == 101 {
+			r.upgraded += 1 + s.repeats
 		}
-		if e.L7.Method == "CONNECT" && path == "" {
-			path = e.L7.Host
+		if q.Method == "CONNECT" && path == "" {
+			path = q.Host
 		}
-		r.requests[key][e.L7.Method+" "+strings.ToValidUTF8(path, "")] = true
+		r.requests[key][q.Method+" "+strings.ToValidUTF8(path, "")] = true
 	case err == nil && !name.IsPattern() && dir == types.Egress && (f.port.proto == wtypes.ProtoTCP || f.port.proto == wtypes.ProtoUDP):
 		r.requests[key][string(name)] = true
-		for _, text := range e.L7.Addresses {
+		for _, text := range q.Addresses {
 			if a, err := netip.ParseAddr(text); err == nil {
 				r.noteNames(f.from, a, false, string(name))
 			}
 		}
 	default:
-		r.skipped++
+		r.skipped += 1 + s.repeats
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/weirnet/weir/pkg/history"
 )
 
-// FromHistory is From for the connections of a history. cluster may be nil.
+// FromHistory is FromEvents for the connections of a history. cluster may be nil.
 func FromHistory(all []*traffic.Connection, cluster *inventory.Inventory, o Options) (Result, error) {
 	m, err := newMaker(o, cluster)
 	if err != nil {
@@ -78,9 +78,7 @@ func (m *maker) readRows(all []*traffic.Connection) (_ []sighting, err error) {
 			row:        c,
 
 			asksDNSCache: c.AsksDNSCache(),
-		}
-		if c.Request.Protocol != "" {
-			s.request = new(c.Event())
+			isRequest:    c.Request.Protocol != "",
 		}
 		if c.Widened() && s.passed {
 			m.ruleNote("the history has summed many connections up as %s, and all of that is allowed", c)

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/offline/inventory"
 	"github.com/weirnet/weir/offline/proposal"
+	"github.com/weirnet/weir/offline/traffic"
 	"github.com/weirnet/weir/offline/warnings"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/api"
@@ -43,7 +43,7 @@ type Options struct {
 	isTrial bool // the record is only a part, so it may lack what the Layout names
 }
 
-// Result is what From suggests.
+// Result is a suggestion.
 type Result struct {
 	Objects  []k8s.Object
 	Notes    []string // what is allowed more widely than it was recorded, and what was left out
@@ -52,9 +52,9 @@ type Result struct {
 	Proposal proposal.Proposal
 }
 
-// From suggests policies for the pods that the events judge.
+// FromEvents suggests policies for the pods that the events judge.
 // cluster has what the cluster declares, and may be nil.
-func From(events []gen.Event, cluster *inventory.Inventory, o Options) (Result, error) {
+func FromEvents(events []*traffic.Series, cluster *inventory.Inventory, o Options) (Result, error) {
 	m, err := newMaker(o, cluster)
 	if err != nil {
 		return Result{}, err
@@ -84,6 +84,8 @@ func newMaker(o Options, cluster *inventory.Inventory) (*maker, error) {
 		byNamespace:     map[string][]*workload{},
 		backends:        map[string][]backend{},
 		scrapes:         map[scrape]flow{},
+		inDirectory:     map[types.Resource]bool{},
+		inCluster:       map[string]k8s.Object{},
 		suggestedBefore: map[string][]k8s.Object{},
 		usersPolicies:   map[string][]*types.Policy{},
 		ignoredBefore:   map[string][]string{},
@@ -196,6 +198,9 @@ type maker struct {
 	coarse      *coarseRun
 	trust       trustChoice
 	openings    []*opening
+
+	inDirectory map[types.Resource]bool
+	inCluster   map[string]k8s.Object // by ID
 
 	// The policies that exist, by namespace.
 	suggestedBefore map[string][]k8s.Object

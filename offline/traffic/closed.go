@@ -9,11 +9,24 @@ import (
 
 // DeniedLast returns the denials after which the same end has not let the connection pass.
 func DeniedLast(rows []*history.Row) []*Connection {
-	if !slices.ContainsFunc(rows, func(r *history.Row) bool { return r.Outcome == history.Denied }) {
+	// Most rows have a port or a request that was never denied, and naming their ends would take most of the time.
+	withoutEnds := func(r *history.Row) history.Key {
+		key := r.Key
+		key.From, key.To = nil, nil
+		key.Outcome = ""
+		return key
+	}
+	wasDenied := map[history.Key]bool{}
+	for _, r := range rows {
+		if r.Outcome == history.Denied {
+			wasDenied[withoutEnds(r)] = true
+		}
+	}
+	if len(wasDenied) == 0 {
 		return nil
 	}
 
-	rows = history.WithPodsRecognised(rows)
+	rows = slices.DeleteFunc(history.WithPodsRecognised(rows), func(r *history.Row) bool { return !wasDenied[withoutEnds(r)] })
 
 	// The ends count by their names, because a new label or a toFQDNs rule gives them other rows.
 	type attempt struct {
@@ -21,10 +34,8 @@ func DeniedLast(rows []*history.Row) []*Connection {
 		from, to string
 	}
 	attemptOf := func(r *history.Row) attempt {
-		a := attempt{Key: r.Key}
-		a.From, a.To = nil, nil
-		a.Outcome = ""
-		a.from, a.to = (&Connection{Row: *r}).Names()
+		a := attempt{Key: withoutEnds(r)}
+		a.from, a.to = r.Names()
 		return a
 	}
 

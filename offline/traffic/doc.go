@@ -10,6 +10,9 @@
 // Hubble reports packets, where Weir reports connections. So replies, and packets that may be replies, make no event,
 // and the later packets of a connection make none either. A wrong record ends the reading with its line and field.
 //
+// Events sums events up while they are read. Of each repeated connection it keeps only the client's port, because that
+// joins the verdicts of the two ends.
+//
 // # Rows of a history
 //
 // Events are joined by addresses and source port. Rows have neither, and the examples of two nodes are rarely of the
