@@ -134,7 +134,7 @@ func (c cluster) olderSchema() {
 	var running sync.WaitGroup
 	c.Cleanup(running.Wait)
 	running.Go(func() { s.Run(c.Context(), mirror) })
-	want := fmt.Sprintf("weirendpointslices.weir.net has schema 0, and this agent needs schema %d", v1alpha1.Schema)
+	want := fmt.Sprintf("weirendpointslices.weir.net has schema 0, and this agent needs schema %d", v1alpha1.OldestSchema)
 	c.retry("the status", func(context.Context) error {
 		if problem := s.Status().Problem; !strings.Contains(fmt.Sprint(problem), want) {
 			return fmt.Errorf("the problem is %v", problem)

@@ -42,6 +42,12 @@ func (c *Config) storeKind() string {
 	return c.store.kind
 }
 
+// podsFromStore reports whether the store can stand in for the Pods of other nodes. Router pods and the
+// Services of a directory need the conditions of Pods, which it lacks.
+func (c *Config) podsFromStore() bool {
+	return c.storeKind() == "crd" && c.SourceDir == "" && len(c.routerPods) == 0
+}
+
 // canJoinMesh reports whether the agent follows the peers of its cluster, once there are any.
 func (c *Config) canJoinMesh() bool {
 	return c.storeKind() == "crd" && c.cluster.MultiNode && !c.chained.On
@@ -76,6 +82,7 @@ func (c *Config) checkAccess(kind string) error {
 func (c *Config) sharing() sharingcell.Config {
 	cfg := sharingcell.Config{Node: c.NodeName, Pools: c.cluster.Pools, File: filepath.Join(c.StateDir, "remote-pods.json"),
 		Used: sharing.Used{DataDir: c.DataDir}, Open: c.openStore, RequirePrefixes: c.kubernetes.fromCluster(), IgnorePrefixes: c.chained.On}
+	cfg.Describe = c.podsFromStore()
 	cfg.PublishedFile = filepath.Join(c.StateDir, "published-pods.json")
 	for _, kind := range []string{"etcd", "crd"} {
 		if kind == c.storeKind() {

@@ -5,7 +5,7 @@ metadata:
   annotations:
     controller-gen.kubebuilder.io/version: v0.23.0
   labels:
-    weir.net/schema: "1"
+    weir.net/schema: "2"
   name: weirendpointslices.weir.net
 spec:
   group: weir.net
@@ -30,8 +30,9 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: WeirEndpointSlice lists pods of one node. Its name is that of
-          the node, a dash and a number.
+        description: |-
+          WeirEndpointSlice lists pods of one node. Its name is that of the node, a dash and a number.
+          The slices without a node are the operator's, and have the pods that no node describes.
         properties:
           apiVersion:
             description: |-
@@ -51,7 +52,8 @@ spec:
           metadata:
             type: object
           spec:
-            description: SliceSpec is written by the agent of the node.
+            description: SliceSpec is written by the agent of the node, or without
+              a node by the operator.
             properties:
               endpoints:
                 items:
@@ -68,6 +70,11 @@ spec:
                       maximum: 16777215
                       minimum: 0
                       type: integer
+                    labels:
+                      description: Labels are all labels of the Pod, also those that
+                        no identity has, as KEY=VALUE,KEY=VALUE in the order of their
+                        keys.
+                      type: string
                     pod:
                       description: Pod is NAMESPACE/NAME.
                       type: string
@@ -89,12 +96,18 @@ spec:
                         - proto
                         type: object
                       type: array
+                    serviceAccount:
+                      type: string
                     set:
                       description: Set is the hash of its labels, as in the name of
                         its WeirIdentity.
                       type: string
                     uid:
                       description: UID is that of the Pod object.
+                      type: string
+                    workload:
+                      description: Workload is the pod's controller as KIND/NAME,
+                        or "-".
                       type: string
                   required:
                   - addresses
@@ -109,6 +122,102 @@ spec:
                 x-kubernetes-validations:
                 - message: a slice never changes its node
                   rule: self == oldSelf
+              pods:
+                description: Pods count only in a slice without a node.
+                items:
+                  description: PodCopy is a Pod that no entry describes as it is.
+                  properties:
+                    addresses:
+                      items:
+                        type: string
+                      type: array
+                    deleted:
+                      description: Deleted says that the Pod with this UID is gone,
+                        although an entry still describes it.
+                      type: boolean
+                    hostNetwork:
+                      type: boolean
+                    hostPorts:
+                      items:
+                        description: HostPort is a port of the node that leads to
+                          a port of a pod.
+                        properties:
+                          address:
+                            description: Address is empty for all addresses of the
+                              node.
+                            type: string
+                          port:
+                            maximum: 65535
+                            minimum: 0
+                            type: integer
+                          proto:
+                            type: string
+                          target:
+                            maximum: 65535
+                            minimum: 0
+                            type: integer
+                        required:
+                        - port
+                        - proto
+                        - target
+                        type: object
+                      type: array
+                    labels:
+                      description: Labels are all labels of the Pod, also those that
+                        no identity has, as KEY=VALUE,KEY=VALUE in the order of their
+                        keys.
+                      type: string
+                    node:
+                      type: string
+                    phase:
+                      type: string
+                    pod:
+                      description: Pod is NAMESPACE/NAME.
+                      type: string
+                    ports:
+                      items:
+                        description: Port is a named port of a pod.
+                        properties:
+                          name:
+                            type: string
+                          port:
+                            maximum: 65535
+                            minimum: 0
+                            type: integer
+                          proto:
+                            type: string
+                        required:
+                        - name
+                        - port
+                        - proto
+                        type: object
+                      type: array
+                    serviceAccount:
+                      type: string
+                    uid:
+                      type: string
+                    workload:
+                      description: Workload is the pod's controller as KIND/NAME,
+                        or "-".
+                      type: string
+                  required:
+                  - pod
+                  type: object
+                maxItems: 16
+                type: array
+              podsRemain:
+                description: PodsRemain says that the last write has removed entries
+                  of pods that still run.
+                type: boolean
+              publisher:
+                description: Publisher counts only in the slice named pods.
+                properties:
+                  renewed:
+                    description: Renewed is when the operator last found all Pods
+                      of the cluster in the slices.
+                    format: date-time
+                    type: string
+                type: object
             required:
             - node
             type: object

@@ -5,7 +5,7 @@ metadata:
   annotations:
     controller-gen.kubebuilder.io/version: v0.23.0
   labels:
-    weir.net/schema: "1"
+    weir.net/schema: "2"
   name: weiridentities.weir.net
 spec:
   group: weir.net

@@ -196,7 +196,7 @@ func decode[T any](object []byte) (v T, err error) {
 	return v, err
 }
 
-// checkSchema fails unless the CRDs of own kinds are at least as new as this program. With an
+// checkSchema fails unless the CRDs of own kinds have the fields that an agent needs. With an
 // older one the server would silently drop the fields that it does not know. The result changes
 // when a CRD is made anew.
 func (c *Client) checkSchema(ctx context.Context, resources ...string) (uids string, err error) {
@@ -208,8 +208,8 @@ func (c *Client) checkSchema(ctx context.Context, resources ...string) (uids str
 			return "", fmt.Errorf("the API server has no CRD %s; start weir-operator with --own-kinds", name)
 		case err != nil:
 			return "", err
-		case number < v1alpha1.Schema:
-			return "", fmt.Errorf("the CRD %s has schema %d, and this agent needs schema %d; upgrade weir-operator first", name, number, v1alpha1.Schema)
+		case number < v1alpha1.OldestSchema:
+			return "", fmt.Errorf("the CRD %s has schema %d, and this agent needs schema %d; upgrade weir-operator first", name, number, v1alpha1.OldestSchema)
 		}
 		uids += string(crd.UID)
 	}

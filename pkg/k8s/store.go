@@ -51,6 +51,10 @@ type Store struct {
 	own        map[string]v1alpha1.WeirEndpointSlice // by name; one without a UID was deleted
 	published  []v1alpha1.Endpoint
 	hasWritten bool // the last Publish has ended, and succeeded
+
+	takesObjects bool            // see store.Status; only a list without the Publisher ends it
+	withdrawn    map[string]bool // UIDs of the pods that run, but that the last Publish has removed
+	hasLeft      bool            // the node uses another store now
 }
 
 // NewStore returns the store of a node. It sends no request.
@@ -64,7 +68,7 @@ func NewStore(c *Client, node string) *Store {
 func (s *Store) Status() store.Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	status := store.Status{Name: "the API server", Damaged: len(s.damaged), Listing: s.listing.Load()}
+	status := store.Status{Name: "the API server", Damaged: len(s.damaged), Listing: s.listing.Load(), TakesObjects: s.takesObjects}
 	if s.problem.err != nil {
 		status.Problem, status.Since = s.problem.err, s.problem.since
 	}
@@ -73,6 +77,10 @@ func (s *Store) Status() store.Status {
 
 // Run implements store.Store.
 func (s *Store) Run(ctx context.Context, m store.Mirror) {
+	s.mu.Lock()
+	_, s.hasLeft = m.(store.Unread)
+	s.mu.Unlock()
+
 	var err error
 	for pause := (backoff{}); ctx.Err() == nil; pause.waitAfter(ctx, err) {
 		if err = s.session(ctx, m); statusOf(err) != http.StatusGone { // an expired resource version is normal
@@ -185,6 +193,7 @@ func (s *Store) replace(identities []v1alpha1.WeirIdentity, lists []v1alpha1.Wei
 	s.problem, s.damaged, all.Identities = trouble{}, map[string]bool{}, identity.IdentityMap{}
 	s.numbers, s.names = map[string]identity.NumericIdentity{}, map[identity.NumericIdentity]string{}
 	s.keys, s.own = map[string]map[string][]netip.Addr{}, map[string]v1alpha1.WeirEndpointSlice{}
+	s.takesObjects = slices.ContainsFunc(lists, func(o v1alpha1.WeirEndpointSlice) bool { return publisherOf(&o) != nil })
 	known := s.versions
 	s.versions, s.doubted = map[string]string{}, map[string]v1alpha1.WeirEndpointSlice{}
 	for _, o := range oldestFirst(identities) {

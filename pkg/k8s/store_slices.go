@@ -20,6 +20,9 @@ import (
 
 func toEntry(e store.Endpoint) v1alpha1.Endpoint {
 	out := v1alpha1.Endpoint{Identity: uint32(e.Identity), Set: e.Set, Pod: e.Pod, UID: e.UID}
+	if e.Object != nil {
+		out.Description = Describe(e.Object)
+	}
 	for _, a := range e.Addresses {
 		out.Addresses = append(out.Addresses, a.String())
 	}
@@ -66,6 +69,9 @@ func (s *Store) takeSlice(c *store.Change, o v1alpha1.WeirEndpointSlice, deleted
 	if node == s.node {
 		s.noteOwn(o)
 	}
+	if publisherOf(&o) != nil {
+		s.takesObjects = true
+	}
 	ofNode := s.keys[node]
 	if ofNode == nil {
 		ofNode = map[string][]netip.Addr{}
@@ -75,6 +81,9 @@ func (s *Store) takeSlice(c *store.Change, o v1alpha1.WeirEndpointSlice, deleted
 	delete(s.damaged, o.Name)
 	for _, entry := range o.Spec.Endpoints {
 		if e, ok := fromEntry(node, entry); ok {
+			if node == s.node && entry.Workload != "" {
+				e.Object = withDescription(entry.Description)
+			}
 			c.Endpoints, ofNode[o.Name] = append(c.Endpoints, e), append(ofNode[o.Name], e.Key().Address)
 		} else {
 			s.damaged[o.Name] = true
@@ -89,6 +98,14 @@ func (s *Store) takeSlice(c *store.Change, o v1alpha1.WeirEndpointSlice, deleted
 	if s.keys[node] = ofNode; len(ofNode) == 0 {
 		delete(s.keys, node)
 	}
+}
+
+// publisherOf returns nil for all slices but one.
+func publisherOf(o *v1alpha1.WeirEndpointSlice) *v1alpha1.Publisher {
+	if o.Name != v1alpha1.PublisherSlice || !o.Spec.OfOperator() {
+		return nil
+	}
+	return o.Spec.Publisher
 }
 
 // noteOwn keeps the newest version of a slice of this node. The answer to a write and its event come in any order.
@@ -106,8 +123,11 @@ func (s *Store) Publish(ctx context.Context, all []store.Endpoint) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.published, s.hasWritten = nil, false
+	s.withdrawn = map[string]bool{}
 	for _, e := range all {
-		if len(e.Addresses) > 0 {
+		if e.Identity == 0 && e.UID != "" {
+			s.withdrawn[e.UID] = true
+		} else if len(e.Addresses) > 0 {
 			s.published = append(s.published, toEntry(e))
 		}
 	}
@@ -145,10 +165,13 @@ func (s *Store) sliceWrites() (out []v1alpha1.WeirEndpointSlice) {
 	slices.Reverse(next) // if an endpoint is in two slices, other nodes have that of the newer one
 	for i := range next {
 		var stay []v1alpha1.Endpoint
+		next[i].Spec.PodsRemain = false
 		for _, e := range next[i].Spec.Endpoints {
 			if now, ok := missing[e.Addresses[0]]; ok {
 				stay = append(stay, now)
 				delete(missing, e.Addresses[0])
+			} else if e.Workload != "" && (s.hasLeft || s.withdrawn[e.UID]) {
+				next[i].Spec.PodsRemain = true
 			}
 		}
 		next[i].Spec.Endpoints = stay

@@ -28,6 +28,7 @@
 //     It does not wait until other nodes have read its entry.
 //   - If the new labels of a running pod have no number after 2 seconds, its entry is withdrawn. Their claim goes first.
 //   - An entry yields to its Pod object 2 seconds after that object has given up the entry's labels.
+//   - If the store asks for it, an entry describes its Pod object, so that other nodes need not watch that.
 //   - One goroutine claims and releases, and another publishes. Each repeats a write until it succeeds.
 //     After a start or a loss the claims come first; otherwise a pod is published while its claim runs.
 //     If etcd has no free number, each claim searches until it times out after 10 seconds, and eight run at a time.

@@ -21,10 +21,13 @@ import (
 // publish writes the endpoints of the rows if they have changed.
 func (s *Sharing) publish(ctx context.Context, rows []*endpoint.Row) error {
 	want := map[store.Key]store.Endpoint{}
-	away := s.away()
+	away, describes := s.away(), s.describes()
 	s.mu.Lock()
 	for _, r := range rows {
 		if e, ok := s.entry(r); ok {
+			if describes {
+				e.Object = s.objectOf(r, e.Key())
+			}
 			want[e.Key()] = e
 		}
 	}
@@ -35,7 +38,12 @@ func (s *Sharing) publish(ctx context.Context, rows []*endpoint.Row) error {
 		s.mu.Unlock()
 		return nil
 	}
+	running := maps.Clone(want)
 	unnumbered := s.fillNumbers(want, overdue)
+	var withdrawn []store.Endpoint
+	if describes {
+		withdrawn = withoutNumbers(running, want)
+	}
 	skip := !s.rewrite && reflect.DeepEqual(want, s.written)
 	s.rewrite = false
 	for _, e := range want { // before the write, which may take effect although it fails
@@ -48,7 +56,7 @@ func (s *Sharing) publish(ctx context.Context, rows []*endpoint.Row) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	all := slices.SortedFunc(maps.Values(want), func(a, b store.Endpoint) int { return a.Addresses[0].Compare(b.Addresses[0]) })
-	err := fault.Around(fault.Store, "publish", func() error { return s.cfg.Store.Publish(ctx, all) })
+	err := fault.Around(fault.Store, "publish", func() error { return s.cfg.Store.Publish(ctx, append(all, withdrawn...)) })
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil {
@@ -167,6 +175,7 @@ func (s *Sharing) fillNumbers(want map[store.Key]store.Endpoint, overdue map[str
 		}
 		unnumbered++
 		if former.UID == e.UID && former.Pod == e.Pod && former.Identity != 0 && !overdue[e.Set] {
+			former.Object = e.Object // it needs no number
 			want[k] = former
 		} else {
 			delete(want, k)

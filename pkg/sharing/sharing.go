@@ -17,6 +17,7 @@ import (
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/sharing/store"
 	"github.com/weirnet/weir/pkg/util/spell"
+	"github.com/weirnet/weir/pkg/util/wait"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
@@ -36,7 +37,7 @@ type addressBook interface {
 	RemoveMetadata(prefix netip.Prefix, resource string)
 }
 
-// Config of a Sharing. All fields but Grace, PublishedFile, RequirePrefixes and IgnorePrefixes are required.
+// Config of a Sharing. All fields but Grace and those after it are required.
 type Config struct {
 	Logger     *slog.Logger
 	Warnings   *health.Registry
@@ -58,6 +59,8 @@ type Config struct {
 	RequirePrefixes bool
 	// IgnorePrefixes says that another plugin gives the addresses, maybe from outside the prefixes of the nodes.
 	IgnorePrefixes bool
+	// Describe says that the Pod objects come only from the API server, so that entries can stand in for them.
+	Describe bool
 }
 
 // Sharing connects the node to a store. Its methods may be called from any goroutine.
@@ -129,6 +132,7 @@ func (s *Sharing) Run(ctx context.Context) {
 	defer tick.Stop()
 	defer s.save()
 	defer s.savePublished()
+	described := false
 	for nextSave := time.Now(); ; {
 		select {
 		case <-ctx.Done():
@@ -138,6 +142,10 @@ func (s *Sharing) Run(ctx context.Context) {
 		case <-tick.C:
 			s.endGrace()
 			s.reviewRelabelled()
+			if now := s.describes(); now != described {
+				described = now
+				wait.Signal(s.publisher.wake)
+			}
 			s.warn()
 			s.savePublished()
 			if begun := time.Now(); !begun.Before(nextSave) {

@@ -49,6 +49,8 @@ type node struct {
 	published []store.Endpoint
 	rows      []*endpoint.Row
 	owners    map[netip.Addr]map[string]labels.LabelArray
+
+	takesObjects bool
 }
 
 type fakeStore struct{ *node }
@@ -71,7 +73,11 @@ func (n *node) setAway(err error) {
 	n.away = err
 }
 
-func (s fakeStore) Status() store.Status { return store.Status{Name: "fake", Problem: s.do(func() {})} }
+func (s fakeStore) Status() store.Status {
+	status := store.Status{Name: "fake"}
+	status.Problem = s.do(func() { status.TakesObjects = s.takesObjects })
+	return status
+}
 
 func (s fakeStore) Claim(_ context.Context, a labels.LabelArray, prefer identity.NumericIdentity) (id identity.NumericIdentity, err error) {
 	takes := time.Millisecond

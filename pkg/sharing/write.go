@@ -71,6 +71,8 @@ func (i Identities) Acquire(ctx context.Context, set labels.LabelArray) (*identi
 func (s *Sharing) EndpointChanged(old, now *endpoint.Row) {
 	if old == nil || old.LabelRevision != now.LabelRevision || publishable(old) != publishable(now) || old.State.Alive() != now.State.Alive() || old.Pod != now.Pod {
 		s.wakeWriters()
+	} else if !old.InfoLabels.Equal(now.InfoLabels) { // a description has them
+		wait.Signal(s.publisher.wake)
 	}
 }
 

@@ -123,7 +123,12 @@ func parseSlice(text []byte) (v1alpha1.SliceSpec, error) {
 		Spec v1alpha1.SliceSpec `json:"spec"`
 	}
 	err := utiljson.Unmarshal(text, &o)
-	return o.Spec, err
+
+	// Descriptions and copies stand in for Pod objects, which only the pods' own cluster has.
+	for i := range o.Spec.Endpoints {
+		o.Spec.Endpoints[i].Description = v1alpha1.Description{}
+	}
+	return v1alpha1.SliceSpec{Node: o.Spec.Node, Endpoints: o.Spec.Endpoints}, err
 }
 
 // labelSet is a peer's WeirIdentity as it is called here.

@@ -14,8 +14,10 @@ const (
 	// SchemaLabel marks a CRD as Weir's. Its value is a number that grows with every change.
 	SchemaLabel = "weir.net/schema"
 	// Schema is that number for the kinds of this package.
-	Schema = 1
-	// SliceSize is the most endpoints that a slice has.
+	Schema = 2
+	// OldestSchema is the oldest one with which an agent works.
+	OldestSchema = 1
+	// SliceSize is the most endpoints or copies that a slice has.
 	SliceSize = 16
 )
 
@@ -80,6 +82,7 @@ func (c *WeirClaim) Prefix() (netip.Prefix, bool) {
 }
 
 // WeirEndpointSlice lists pods of one node. Its name is that of the node, a dash and a number.
+// The slices without a node are the operator's, and have the pods that no node describes.
 // +kubebuilder:resource:scope=Cluster,shortName=wes,categories=weir
 // +kubebuilder:printcolumn:name=Node,type=string,JSONPath=.spec.node
 // +kubebuilder:printcolumn:name=Age,type=date,JSONPath=.metadata.creationTimestamp
@@ -89,13 +92,21 @@ type WeirEndpointSlice struct {
 	Spec              SliceSpec `json:"spec"`
 }
 
-// SliceSpec is written by the agent of the node.
+// SliceSpec is written by the agent of the node, or without a node by the operator.
 type SliceSpec struct {
 	// +kubebuilder:validation:MaxLength=253
 	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="a slice never changes its node"
 	Node string `json:"node"`
 	// +kubebuilder:validation:MaxItems=16
 	Endpoints []Endpoint `json:"endpoints,omitempty"`
+	// PodsRemain says that the last write has removed entries of pods that still run.
+	PodsRemain bool `json:"podsRemain,omitempty"`
+
+	// Pods count only in a slice without a node.
+	// +kubebuilder:validation:MaxItems=16
+	Pods []PodCopy `json:"pods,omitempty"`
+	// Publisher counts only in the slice named pods.
+	Publisher *Publisher `json:"publisher,omitempty"`
 }
 
 // Endpoint says who is at the addresses of a pod.
@@ -113,6 +124,8 @@ type Endpoint struct {
 	// UID is that of the Pod object.
 	UID   string `json:"uid,omitempty"`
 	Ports []Port `json:"ports,omitempty"`
+
+	Description `json:",inline"`
 }
 
 // Port is a named port of a pod.

@@ -41,7 +41,7 @@ type Config struct {
 	// Open returns the store of a kind and the source of its entries, without waiting for it.
 	Open func(kind string, log *slog.Logger) (store.Store, ipcache.Source, error)
 
-	RequirePrefixes, IgnorePrefixes bool // see sharing.Config
+	RequirePrefixes, IgnorePrefixes, Describe bool // see sharing.Config
 }
 
 // Module shares identity numbers and the addresses of pods with the other nodes.
@@ -81,6 +81,7 @@ func (c Config) newSharing(m needs) (*sharing.Sharing, error) {
 	return sharing.New(sharing.Config{
 		Logger: m.Log, Warnings: m.Warnings, Node: c.Node, Pools: c.Pools, RequirePrefixes: c.RequirePrefixes, IgnorePrefixes: c.IgnorePrefixes, Store: s, Source: source,
 		Tables: m.Tables, Identities: m.Identities, Book: m.Ports, OnPods: m.Ports.Changed, File: c.File, PublishedFile: c.PublishedFile,
+		Describe: c.Describe,
 	}), nil
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // Store is one node's connection to a shared store. Its methods may be called from any
@@ -34,6 +35,9 @@ type Store interface {
 
 	// Publish makes all the endpoints of this node in the store, and removes others, also those
 	// of an earlier agent. It writes only the differences. Calls do not overlap.
+	//
+	// While Status.TakesObjects is true, all may also have endpoints without an Identity. These are
+	// removed too, but other nodes learn that their pods still run.
 	Publish(ctx context.Context, all []Endpoint) error
 
 	// Status returns at once.
@@ -59,7 +63,7 @@ type Mirror interface {
 	Lost(replaced bool)
 }
 
-// Unread is a Mirror for a node that only writes.
+// Unread is a Mirror for a node that only writes, because it leaves the store. Its pods still run.
 type Unread struct{}
 
 // Replace does nothing.
@@ -91,6 +95,10 @@ type Endpoint struct {
 	Pod       string                   `json:"pod,omitempty"` // namespace/name
 	UID       string                   `json:"uid,omitempty"`
 	Ports     []Port                   `json:"ports,omitempty"` // sorted
+
+	// Object has the Workload, Labels and ServiceAccount of its Pod object, or is nil. A Store
+	// reports it only for its own node.
+	Object *workload.Pod `json:"-"`
 }
 
 // Port is a named port of a pod.
@@ -122,6 +130,8 @@ type Status struct {
 	Damaged int       // objects that cannot be read and are left out
 	Mended  int       // times that a comparison found changes that had not been reported
 	Listing bool      // it answers, and its whole content is still arriving
+
+	TakesObjects bool // it keeps Endpoint.Object, and the operator asks for that
 }
 
 // ErrFull says that the store has no free number.
