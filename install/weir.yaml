@@ -113,8 +113,7 @@ rules:
   resourceNames: [weirnodes.weir.net, weiridentities.weir.net, weirclaims.weir.net, weirendpointslices.weir.net]
 - {verbs: [list, watch], apiGroups: [weir.net], resources: [weirpools]}
 - {verbs: [list, watch, delete], apiGroups: [weir.net], resources: [weirnodes, weiridentities, weirclaims, weirendpointslices]}
-- {verbs: [create, update], apiGroups: [weir.net], resources: [weirclaims]}
-- {verbs: [update], apiGroups: [weir.net], resources: [weirendpointslices]}
+- {verbs: [create, update], apiGroups: [weir.net], resources: [weirclaims, weirendpointslices]}
 - {verbs: [patch], apiGroups: [weir.net], resources: [weirnodes/status]}
 - {verbs: [list, watch], apiGroups: [""], resources: [pods]}
 - {verbs: [list], apiGroups: [networking.k8s.io], resources: [servicecidrs]}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirnet/weir/operator/gc"
 	"github.com/weirnet/weir/operator/ipam"
+	"github.com/weirnet/weir/operator/podcopies"
 	"github.com/weirnet/weir/operator/status"
 	"github.com/weirnet/weir/operator/taints"
 	"github.com/weirnet/weir/pkg/k8s"
@@ -91,6 +92,7 @@ func (o *operator) controllers(ctx context.Context, client *k8s.Client) {
 		enforced.AuditExcept(o.enforced)
 	}
 	run("enforced", glance, o.knowingLabels(enforced.Sync))
+	run("pod-copies", glance, podcopies.New(client, caches).Sync)
 	run("gc", o.gcAfter/5, gc.New(ctx, &group, gc.Config{Client: client, Caches: caches, After: o.gcAfter, Now: time.Now, Deleted: func(kind, name string) {
 		o.log.Info("deleted", "kind", kind, "name", name)
 		o.metrics.deleted.WithLabelValues(kind).Inc()

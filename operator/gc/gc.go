@@ -233,7 +233,7 @@ func (p *pass) agents() (writes []write) {
 func (p *pass) slicesOfNodes() (writes []write) {
 	nodes := p.nodeNames()
 	for _, s := range objects(p, p.Caches.Slices) {
-		if peerOf(s) == "" && p.due(key{uid: string(s.UID)}, nodes.lacks(s.Spec.Node), 1) {
+		if peerOf(s) == "" && !s.Spec.OfOperator() && p.due(key{uid: string(s.UID)}, nodes.lacks(s.Spec.Node), 1) {
 			writes = append(writes, p.deleteSlice(s))
 		}
 	}

@@ -77,7 +77,8 @@ func TestACachedPodHasOnlyWhatSaysWhoItIs(t *testing.T) {
 		require.Len(t, all, 1)
 		require.Len(t, all[0].NamedPorts, 1)
 		require.Equal(t, "http", all[0].NamedPorts[0].Name)
-		all[0].NamedPorts = nil
+		require.Len(t, all[0].HostPorts, 1)
+		all[0].NamedPorts, all[0].HostPorts = nil, nil
 		require.Equal(t, workload.Pod{Namespace: "shop", Name: "web-1", UID: "static", Labels: workload.Labels{{Key: "app", Value: "web"}}, Node: "n1",
 			Phase: "Running", IPs: []netip.Addr{netip.MustParseAddr("10.0.0.1")}, ServiceAccount: "sa", Workload: "Job/web"}, all[0])
 	})

@@ -2,6 +2,7 @@ package k8s
 
 import (
 	"context"
+	"net/url"
 	"sync"
 	"unique"
 
@@ -55,12 +56,21 @@ func reduceIdentity(id *v1alpha1.WeirIdentity) v1alpha1.WeirIdentity {
 }
 
 // CachePods follows all Pods of the cluster until ctx ends. A row is what an agent would make of the Pod, without
-// annotations, bandwidth, host ports and condition. So the UID of a static pod is the one that CNI gets.
+// annotations, bandwidth and condition. So the UID of a static pod is the one that CNI gets.
 // A Pod that an agent cannot read has only its namespace, name, UID and node.
 func (c *Client) CachePods(ctx context.Context, group *sync.WaitGroup) *Cache[workload.Pod] {
 	pods := asProtobuf[corev1.Pod](c, table.Pod)
 	pods.probePath = "/api/v1/namespaces/kube-system/pods" // without a namespace, the server would search all Pods
 	return Reduced(ctx, group, pods, reducePod)
+}
+
+// ReadPod returns the present Pod as the cache would have it, or nil.
+func (c *Client) ReadPod(ctx context.Context, namespace, name string) (*workload.Pod, error) {
+	pod, found, err := At[corev1.Pod](c, "/api/v1/namespaces/"+url.PathEscape(namespace)+"/pods").find(ctx, name)
+	if err != nil || !found {
+		return nil, err
+	}
+	return new(reducePod(&pod)), nil
 }
 
 func reducePod(pod *corev1.Pod) workload.Pod {
@@ -79,6 +89,7 @@ func reducePod(pod *corev1.Pod) workload.Pod {
 		UID:            row.UID,
 		Labels:         row.Labels,
 		NamedPorts:     row.NamedPorts,
+		HostPorts:      row.HostPorts,
 		Node:           intern(row.Node),
 		HostNetwork:    row.HostNetwork,
 		Phase:          intern(row.Phase),

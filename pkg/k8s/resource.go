@@ -86,6 +86,16 @@ func (r Resource[T]) Get(ctx context.Context, name string) (T, error) {
 	return r.call(ctx, http.MethodGet, r.path+"/"+name, nil)
 }
 
+// find is Get for a client that may only list.
+func (r Resource[T]) find(ctx context.Context, name string) (v T, found bool, err error) {
+	_, err = r.c.list(ctx, r.path, name, func(object []byte) (err error) {
+		found = true
+		v, err = decode[T](object)
+		return err
+	})
+	return v, found, err
+}
+
 // List reads all objects. The list contains every write that was answered before the call.
 func (r Resource[T]) List(ctx context.Context) ([]T, error) {
 	all, _, err := r.list(ctx)
