@@ -159,6 +159,7 @@ func (n *Node) split(p *workload.Pod, all labels.LabelArray) labels.LabelArray {
 // update tells the ipcache the differences to the last call. It adds new metadata before
 // it removes old, so that an address that moves to another resource always has an owner.
 func (n *Node) update(want map[string]said) {
+	n.sets = nil
 	gone := map[string][]netip.Prefix{}
 	var ofPods []netip.Addr
 	for resource, now := range want {
@@ -300,5 +301,5 @@ func (n *Node) podIdentity(txn statedb.ReadTxn, p *workload.Pod) ipcache.Metadat
 	if len(ids) == 0 {
 		return ipcache.Metadata{Identity: identity.ReservedUnmanaged}
 	}
-	return ipcache.Metadata{Labels: ids}
+	return ipcache.Metadata{Labels: n.share(ids)}
 }

@@ -75,6 +75,8 @@ type Node struct {
 	told    map[string]*said // by resource
 	nodes   []string         // resources that are updated together
 
+	sets map[string]labels.LabelArray // of the pods of one update, by their Key
+
 	networks uint64 // the revision of Tables.NodeNetworks that nodes is derived from
 
 	relabelled func(pod *workload.Pod, from, to labels.LabelArray) // see ObserveLabels

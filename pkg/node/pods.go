@@ -31,6 +31,19 @@ func (n *Node) sayChangedPod(txn statedb.ReadTxn, p *workload.Pod) said {
 	return now
 }
 
+// share returns one copy for the equal sets of an update. A set takes more memory than the row of its pod.
+func (n *Node) share(set labels.LabelArray) labels.LabelArray {
+	key := set.Key()
+	if known, ok := n.sets[key]; ok {
+		return known
+	}
+	if n.sets == nil {
+		n.sets = map[string]labels.LabelArray{}
+	}
+	n.sets[key] = set
+	return set
+}
+
 // bookOf returns the receiver of a resource's metadata.
 func (n *Node) bookOf(resource string) addressBook {
 	if n.cfg.PodBook != nil && strings.HasPrefix(resource, podResource) {
