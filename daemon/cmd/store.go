@@ -48,6 +48,14 @@ func (c *Config) podsFromStore() bool {
 	return c.storeKind() == "crd" && c.SourceDir == "" && len(c.routerPods) == 0
 }
 
+// podsOf returns the node's name if it may be enough to watch its Pods.
+func (c *Config) podsOf() string {
+	if !c.podsFromStore() {
+		return ""
+	}
+	return c.NodeName
+}
+
 // canJoinMesh reports whether the agent follows the peers of its cluster, once there are any.
 func (c *Config) canJoinMesh() bool {
 	return c.storeKind() == "crd" && c.cluster.MultiNode && !c.chained.On

@@ -78,6 +78,9 @@
     - code: kubernetes-missing
       cause: Policies vanished from the API server, and are held for a while.
       next: Apply them again, or run `weir source accept kubernetes`.
+    - code: kubernetes-unrenewed
+      cause: The operator does not [publish the pods](cluster.md#which-pods-an-agent-reads) that no node does.
+      next: Start the [operator](operator.md), or read its log.
 
 - subject: Pods
   warnings:

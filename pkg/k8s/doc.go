@@ -4,7 +4,7 @@
 // A Mirror lists and watches each kind, and passes each change on by its key. PodPrefixes finds the pools of this node,
 // and Announce keeps its WeirNode. A Store shares identities and endpoints with the other nodes. They and the operator
 // read and write objects by a Resource. Every agent keeps the Pods, Services and EndpointSlices of the whole cluster in
-// memory.
+// memory. With Config.PodsOf, the Pods of other nodes come from the slices (podscope.go).
 //
 // Workloads come as protobuf through the reflector of client-go (reflector.go). That cannot apply the lists of several
 // kinds as one change, so the kinds of policies have lists and watches of our own (reflect.go).
@@ -30,7 +30,8 @@
 //   - If a list lacks all of more than ten policies, they are held for 30 seconds.
 //   - A Store reports a slice that is older than the known one only after 25 seconds. Its node can correct it
 //     meanwhile, so a snapshot does not bring former labels back.
-//   - No own kind is written while its CRD is older than this program.
+//   - No own kind is written while its CRD is older than v1alpha1.OldestSchema. Entries get descriptions only after
+//     the operator has asked for them, because an older CRD would drop these.
 //   - A Store claims a number before it creates the identity that has it. So a number has one label set, and because
 //     the identity's name is a hash of the set, a set has one number.
 //

@@ -38,6 +38,10 @@ type Config struct {
 	Versions bool // kinds of policies with a status have a Version
 
 	EgressGateway bool // CiliumEgressGatewayPolicies are read
+
+	// PodsOf is the node whose Pods are the only ones to watch while the slices have the others. It needs
+	// Subscribe and Store.FeedPods. Empty: all Pods are watched.
+	PodsOf string
 }
 
 // Mirror holds the objects of an API server. It is safe for concurrent use.
@@ -46,6 +50,7 @@ type Mirror struct {
 	synced   chan struct{}
 	listed   chan struct{} // closes when all kinds but the workloads are known
 	unstored chan struct{} // the record has changed
+	pods     *podScope     // nil without Config.PodsOf
 
 	mu       sync.Mutex // guards what follows, and the reflections
 	kinds    []*reflection
@@ -128,6 +133,9 @@ func New(cfg Config) *Mirror {
 			r.kindRecord = &kindRecord{}
 		}
 		m.kinds, m.record.Kinds[k.name] = append(m.kinds, r), r.kindRecord
+	}
+	if cfg.PodsOf != "" {
+		m.pods = newPodScope(m)
 	}
 	return m
 }

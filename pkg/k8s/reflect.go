@@ -14,6 +14,7 @@ import (
 	utilnet "k8s.io/apimachinery/pkg/util/net"
 	"k8s.io/klog/v2"
 
+	table "github.com/weirnet/weir/pkg/source/kinds"
 	"github.com/weirnet/weir/pkg/util/wait"
 )
 
@@ -41,8 +42,10 @@ func (m *Mirror) Run(ctx context.Context) {
 	workers.Go(func() { m.storeRecords(ctx) })
 	m.update(func() {}) // warns of what the record of the last agent holds
 	for _, r := range m.kinds {
-		if r.isWorkload() {
-			workers.Go(func() { m.followWorkloads(ctx, r) })
+		if r.name == table.Pod && m.pods != nil {
+			workers.Go(func() { m.followPods(ctx, r) })
+		} else if r.isWorkload() {
+			workers.Go(func() { m.followWorkloads(ctx, r, false) })
 		}
 	}
 	for pause := (backoff{}); ; {

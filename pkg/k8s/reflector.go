@@ -40,12 +40,14 @@ type follower struct {
 	client *rest.RESTClient
 	done   <-chan struct{}
 
+	isNarrow bool // it follows the Pods of Config.PodsOf
+
 	pause     backoff
 	watchEnds time.Time // at which the server will end the last watch; an earlier end is a failure
 }
 
 // followWorkloads lists and watches a kind until ctx ends.
-func (m *Mirror) followWorkloads(ctx context.Context, r *reflection) {
+func (m *Mirror) followWorkloads(ctx context.Context, r *reflection, isNarrow bool) {
 	client, err := m.cfg.Client.protobuf(r.kind)
 	if err != nil {
 		m.update(func() { r.unread.set(err) })
@@ -53,7 +55,7 @@ func (m *Mirror) followWorkloads(ctx context.Context, r *reflection) {
 	}
 
 	for pause := (backoff{}); ctx.Err() == nil; pause.waitAfter(ctx, err) {
-		f := &follower{m: m, r: r, client: client, done: ctx.Done()}
+		f := &follower{m: m, r: r, client: client, done: ctx.Done(), isNarrow: isNarrow}
 		source := &cache.ListWatch{ListWithContextFunc: f.list, WatchFuncWithContext: f.watch}
 		options := cache.ReflectorOptions{Name: r.name}
 		err = cache.NewReflectorWithOptions(source, &item{}, f, options).ListAndWatchWithContext(ctx)
@@ -72,6 +74,8 @@ func (f *follower) retry(ctx context.Context, mayRepeat func(status int) bool, r
 		}
 
 		switch err = request(s.ctx); {
+		case err != nil && ctx.Err() != nil: // the session outlives a change of the scope
+			return err
 		case disconnected(err):
 			s.end(err)
 			continue // the next session comes after a pause; a further one would let it look healthy
@@ -129,6 +133,9 @@ func (f *follower) list(ctx context.Context, _ metav1.ListOptions) (runtime.Obje
 }
 
 func (f *follower) request(o metav1.ListOptions) *rest.Request {
+	if f.isNarrow {
+		o.FieldSelector = "spec.nodeName=" + f.m.cfg.PodsOf
+	}
 	return f.client.Get().
 		Resource(f.r.resource).
 		VersionedParams(&o, parameterCodec).
@@ -296,9 +303,12 @@ func (i *item) metadata() metadata {
 }
 
 func (f *follower) apply(event watch.EventType, object any) error {
-	if i := object.(*item); f.byKey() {
+	switch i := object.(*item); {
+	case f.isNarrow:
+		f.m.pods.updateOwnPod(i.object, event == watch.Deleted)
+	case f.byKey():
 		f.m.sink.Update(i.object, event == watch.Deleted)
-	} else {
+	default:
 		f.m.apply(f.r, string(event), i.metadata(), i.text)
 	}
 	return nil
@@ -336,7 +346,9 @@ func (f *follower) Replace(list []any, version string) error {
 		}
 	}
 
-	if f.byKey() {
+	if f.r.name == table.Pod && f.m.pods != nil {
+		f.m.pods.replacePods(converted, f.isNarrow)
+	} else if f.byKey() {
 		f.m.sink.Replace(f.r.name, converted)
 	}
 	f.m.update(func() { f.m.take(l) })

@@ -32,6 +32,7 @@ const doubtFor = store.Grace - 5*time.Second
 type Store struct {
 	client *Client
 	node   string
+	pods   *podScope // see FeedPods; may be nil
 
 	// What identifies the store behind the server. Only Run uses it.
 	crds, version string
@@ -101,7 +102,7 @@ func (s *Store) session(ctx context.Context, m store.Mirror) error {
 	}
 	s.listing.Store(true)
 	defer s.listing.Store(false)
-	lists, slicesAt, err := own.Slices.list(ctx)
+	lists, slicesAt, err := s.listSlices(ctx)
 	if err != nil {
 		return err
 	}
@@ -117,6 +118,7 @@ func (s *Store) session(ctx context.Context, m store.Mirror) error {
 	}
 	doubtTo := time.Now().Add(doubtFor) // the mirror's grace begins with Replace, which may take seconds
 	m.Replace(all.Identities, all.Endpoints)
+	s.pods.takeList(lists, s.doubted) // only this session changes them
 	s.listing.Store(false)
 
 	report := func(version string, take func(*store.Change) (lost bool)) {
@@ -166,9 +168,18 @@ func (s *Store) session(ctx context.Context, m store.Mirror) error {
 				s.takeSlice(c, o, deleted)
 				return o.Spec.Node == s.node && s.slicesDiffer()
 			})
+			s.pods.takeEvent(&o, deleted)
 		})
 	})
 	return g.Wait()
+}
+
+// listSlices takes the list with which the mirror has just started, if there is one.
+func (s *Store) listSlices(ctx context.Context) ([]v1alpha1.WeirEndpointSlice, string, error) {
+	if first := s.pods.takeFirstList(); first != nil {
+		return first.all, first.version, nil
+	}
+	return s.client.Own().Slices.list(ctx)
 }
 
 // wentBack reports whether a known slice is missing in a list, or is older there. The version of
@@ -213,6 +224,7 @@ func (s *Store) replace(identities []v1alpha1.WeirIdentity, lists []v1alpha1.Wei
 func (s *Store) takeDoubted(c *store.Change) (lost bool) {
 	for _, o := range oldestFirst(slices.Collect(maps.Values(s.doubted))) {
 		s.takeSlice(c, o, false)
+		s.pods.takeEvent(&o, false)
 	}
 	return false
 }

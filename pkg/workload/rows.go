@@ -22,6 +22,7 @@ type Pod struct {
 	Node           string      // name of the node it runs on; empty: not scheduled
 	HostNetwork    bool        // it uses the node's own network and addresses
 	Condition      Condition   // as a backend of Services
+	FromEntry      bool        `json:",omitempty"` // its node has described it in the shared store
 	Phase          string      // Pending, Running, Succeeded, Failed, Unknown or empty
 	IPs            []netip.Addr
 	ServiceAccount string // empty: none

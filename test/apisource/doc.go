@@ -6,6 +6,9 @@
 // server, and kills an agent during each. Allowed and denied streams run all the time. At the
 // end a real kube-proxy serves node ports.
 //
+// A fleet has three agents with the store crd, a node without an agent, and the operator, all with the
+// manifest's rights. Its tests cover the agents that watch only their own Pods. RAPID_SEED chooses their faults.
+//
 // # Neighbours
 //
 // It uses test/box, test/kube/apiserver and the binaries of "make build".

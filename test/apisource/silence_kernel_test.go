@@ -2,23 +2,15 @@ package apisource
 
 import (
 	"context"
-	"fmt"
 	"io"
-	"log"
-	"net"
 	"net/http"
-	"net/http/httputil"
-	"net/url"
-	"os"
 	"path"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"k8s.io/client-go/rest"
 
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/testutils"
@@ -80,20 +72,7 @@ func (c *cluster) useStuckProxy() *stuckProxy {
 	cfg, err := k8s.Access{Kubeconfig: c.api.Kubeconfig("agent"), Dial: c.api.Dial}.Config()
 	require.NoError(c.t, err)
 	p := &stuckProxy{lists: map[string]int{}}
-	forwarder := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "https", Host: serverAddr})
-	forwarder.ModifyResponse, forwarder.ErrorLog = p.inspect, log.New(io.Discard, "", 0)
-	forwarder.Transport, err = rest.TransportFor(cfg)
-	require.NoError(c.t, err)
-
-	var l net.Listener
-	require.NoError(c.t, c.n1.Node().Do(func() (err error) { l, err = net.Listen("tcp", "127.0.0.1:0"); return err }))
-	server := &http.Server{Handler: forwarder, ReadHeaderTimeout: patience}
-	go func() { _ = server.Serve(l) }()
-	c.t.Cleanup(func() { _ = server.Close() })
-
-	file := filepath.Join(c.t.TempDir(), "kubeconfig")
-	require.NoError(c.t, os.WriteFile(file, fmt.Appendf(nil, `{apiVersion: v1, kind: Config, current-context: c,
-  contexts: [{name: c, context: {cluster: c}}], clusters: [{name: c, cluster: {server: "http://%s"}}]}`, l.Addr()), 0o600))
+	file := c.proxy(c.n1.Node(), cfg, p.inspect)
 	c.n1.Record.AgentArgs = append(c.n1.Record.AgentArgs, "--kubeconfig="+file)
 	c.crash(c.n1)
 	c.awaitCurrent()

@@ -118,6 +118,17 @@ func shareBaseLibraries(t testing.TB, source string) {
 // script that takes the flag out of its arguments that the first version does not know.
 func FormerBinaries(t *testing.T, commit string) (dir string) { return BuildFormer(t, commit) }
 
+// FormerOperator builds the operator of a release, once, and returns its path.
+func FormerOperator(t testing.TB, commit string) string {
+	t.Helper()
+	program, unlock := lockFormer(t, commit+".operator")
+	defer unlock()
+	if _, err := os.Stat(program); err != nil {
+		runScript(t, FormerSource(t, commit), `go build "$2" -ldflags=-w -buildvcs=false -o "$1" ./operator`, program, testmode.FormerBuildFlag)
+	}
+	return program
+}
+
 // BuildFormer is FormerBinaries for benchmarks too.
 func BuildFormer(t testing.TB, commit string) (dir string) {
 	t.Helper()

@@ -19,6 +19,7 @@ import (
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/ipcache"
+	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/maps/ipcachemap"
 	"github.com/weirnet/weir/pkg/node"
 	"github.com/weirnet/weir/pkg/node/cluster"
@@ -65,6 +66,7 @@ type needs struct {
 	Tables     *tables.Tables
 	Identities *cache.Cache
 	Ports      *node.Ports
+	Mirror     *k8s.Mirror
 }
 
 func (c Config) newSharing(m needs) (*sharing.Sharing, error) {
@@ -74,6 +76,9 @@ func (c Config) newSharing(m needs) (*sharing.Sharing, error) {
 	s, source, err := c.Open(c.Kind, m.Log)
 	if err != nil {
 		return nil, err
+	}
+	if inServer, ok := s.(*k8s.Store); ok {
+		inServer.FeedPods(m.Mirror)
 	}
 	if err := c.Used.Add(c.Kind); err != nil { // before the first identity is stored: see keep-local-store
 		m.Log.Warn("A later agent with another store will not remove the pods of this node from this one", "error", err)

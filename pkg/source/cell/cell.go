@@ -36,6 +36,7 @@ type Config struct {
 	Leased            []netip.Prefix // the pools, wherever they came from
 	Pool              string         // the WeirPool that they came from; empty: none
 	Announce          bool           // keep a WeirNode
+	PodsOf            string         // see k8s.Config
 	Mesh              bool           // the cluster can have peers
 	HostPolicy        bool           // the node has built-in rules, which must admit them
 

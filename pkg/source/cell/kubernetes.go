@@ -39,7 +39,7 @@ func (c Config) newMirror(warnings *health.Registry, log *slog.Logger) *k8s.Mirr
 		return nil
 	}
 	return k8s.New(k8s.Config{Client: c.Kubernetes, DataDir: c.DataDir, Warnings: warnings, Logger: log, Pools: c.Pool != "", Versions: c.Announce,
-		EgressGateway: c.EgressGateway})
+		EgressGateway: c.EgressGateway, PodsOf: c.PodsOf})
 }
 
 type mirrored struct {

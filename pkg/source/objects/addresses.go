@@ -180,6 +180,9 @@ func CheckPod(p *workload.Pod, at Place, c Claims, o Options) (*workload.Pod, []
 		p = new(*p)
 		p.IPs = own
 	}
+	if p.FromEntry { // pkg/sharing warns of the entry
+		return p, nil
+	}
 
 	for _, a := range own {
 		if first := c.PodAt(a); !p.HostNetwork && first != "" && first != key {
@@ -217,6 +220,10 @@ func PodRefusal(p *workload.Pod, a netip.Addr, c Claims, o Options) string {
 // prefixRefusal refuses an address outside the prefixes of the pod's node only if somebody else has
 // it. The pods of another plugin, and those of a pool that no Node object lists, are outside too.
 func prefixRefusal(p *workload.Pod, a netip.Addr, c Claims, o Options) string {
+	if p.FromEntry && !mayPublish(c.Node(p.Node), a, o) {
+		return "is outside the pod prefixes of node " + p.Node
+	}
+
 	here := p.Node == "" || p.Node == o.NodeName
 	if !c.HasPrefixes() || InPrefixes(c.Node(p.Node), a) || (here && InPrefixes(c.Node(o.NodeName), a)) {
 		return ""
@@ -232,6 +239,14 @@ func prefixRefusal(p *workload.Pod, a netip.Addr, c Claims, o Options) string {
 		return "is in the pod prefix of node " + node + ", but the pod runs on node " + p.Node + ","
 	}
 	return ""
+}
+
+// mayPublish reports whether a node, which may be nil, may give an address to a pod by an entry. Otherwise an agent
+// could give the address of an outside host the rights of any pod.
+func mayPublish(n *workload.Node, a netip.Addr, o Options) bool {
+	isOfFamily := func(p netip.Prefix) bool { return p.Addr().Is4() == a.Is4() }
+	isBound := o.RequirePrefixes || (n != nil && slices.ContainsFunc(n.PodCIDRs, isOfFamily))
+	return o.IgnorePrefixes || !isBound || InPrefixes(n, a)
 }
 
 // InPrefixes reports whether a node, which may be nil, has the address in a pod prefix.

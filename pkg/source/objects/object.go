@@ -29,6 +29,8 @@ type Options struct {
 	Tunnels       bool           // Calico's tunnel addresses count for their nodes; its annotations stay when Weir replaces it
 	IngressPods   string         // see k8s.Options
 	EgressGateway bool           // CiliumEgressGatewayPolicies are read; otherwise they are skipped with a warning
+
+	RequirePrefixes, IgnorePrefixes bool // as in sharing.Config, for the pods with FromEntry
 }
 
 // Object is one definition of an object. It is not changed once it has been passed on.
