@@ -47,6 +47,7 @@ type Config struct {
 // Mirror holds the objects of an API server. It is safe for concurrent use.
 type Mirror struct {
 	cfg      Config
+	storing  sync.Mutex // keeps the writes of the record in order; taken before mu
 	synced   chan struct{}
 	listed   chan struct{} // closes when all kinds but the workloads are known
 	unstored chan struct{} // the record has changed

@@ -31,7 +31,11 @@ type kindRecord struct {
 }
 
 // StoredRecord returns the text of the record on the disk. Each agent that lists the policies changes it.
+// A write that is due comes first, because it would make void a snapshot that was saved with the former text.
 func (m *Mirror) StoredRecord() string {
+	if len(m.unstored) > 0 {
+		_ = m.storeRecord() // storeRecords repeats it, and reports a failure
+	}
 	text, _ := os.ReadFile(filepath.Join(m.cfg.DataDir, Dir, recordFile)) // New has reported damage
 	return string(text)
 }
@@ -47,10 +51,7 @@ func (m *Mirror) storeRecords(ctx context.Context) {
 			continue
 		case <-m.unstored:
 		}
-		m.mu.Lock()
-		text, _ := json.Marshal(m.record) // all its values can be encoded
-		m.mu.Unlock()
-		if err := save(m.cfg.DataDir, recordFile, text); err != nil {
+		if err := m.storeRecord(); err != nil {
 			m.cfg.Logger.Warn("The identity of the API server's store cannot be written; trying again", "error", err)
 			if wait.Sleep(ctx, oneTimeout) {
 				wait.Signal(m.unstored)
@@ -58,6 +59,15 @@ func (m *Mirror) storeRecords(ctx context.Context) {
 		}
 		wait.Sleep(ctx, recordPause)
 	}
+}
+
+func (m *Mirror) storeRecord() error {
+	m.storing.Lock()
+	defer m.storing.Unlock()
+	m.mu.Lock()
+	text, _ := json.Marshal(m.record) // all its values can be encoded
+	m.mu.Unlock()
+	return save(m.cfg.DataDir, recordFile, text)
 }
 
 func save(dataDir, name string, text []byte) error {
