@@ -57,6 +57,20 @@ func TestAMemoryLimitAloneLowersTheAgentsRequest(t *testing.T) {
 	assert.Equal(t, "100m", requests.Cpu().String())
 }
 
+func TestOnlyTheOperatorItselfRequestsRoomForItsCaches(t *testing.T) {
+	memoryOf := func(values string) (all []string) {
+		out, err := render(t, values, "--set=chained.enabled=true,chained.uninstallHook=always,identityStore=etcd,agent.settings.etcd-endpoints={https://192.0.2.1:2379}")
+		require.NoError(t, err, out)
+		for _, name := range []string{"weir-operator/operator", "weir-operator/collect-etcd", "weir-uninstall/uninstall"} {
+			requests := resourcesOf(t, out)[name].Requests
+			all = append(all, requests.Memory().String())
+		}
+		return all
+	}
+	assert.Equal(t, []string{"192Mi", "64Mi", "64Mi"}, memoryOf(""))
+	assert.Equal(t, []string{"100Mi", "100Mi", "100Mi"}, memoryOf("operator: {resources: {requests: {memory: 100Mi}}}"))
+}
+
 func TestNoDefaultRequestOfAnyContainerExceedsItsLimit(t *testing.T) {
 	want := corev1.ResourceList{"cpu": resource.MustParse("1m"), "memory": resource.MustParse("1Mi")}
 	limited := map[string]bool{}

@@ -490,7 +490,7 @@ spec:
           readOnlyRootFilesystem: true
           capabilities: {drop: [ALL]}
           seccompProfile: {type: RuntimeDefault}
-        resources: {"requests":{"cpu":"10m","memory":"64Mi"}}
+        resources: {"requests":{"cpu":"50m","memory":"192Mi"}}
         ports:
         - {name: webhook, containerPort: 9443}
         readinessProbe: {httpGet: {host: 127.0.0.1, port: 9881, path: /readyz}, timeoutSeconds: 5}

@@ -87,7 +87,7 @@ operator:
   nodeSelector: {}
   # In addition to those for control planes and uninitialized nodes. With crd, the first pods wait until the operator has run.
   # tolerations: [{key: dedicated, operator: Exists}]
-  resources: {requests: {cpu: 10m, memory: 64Mi}}
+  resources: {requests: {cpu: 50m, memory: 192Mi}}
   affinity: {}
   podLabels: {}
   podAnnotations: {}

@@ -33,5 +33,14 @@ comes from, and --reuse-values brings the defaults of the installed chart. So th
 {{- end }}
 
 {{- define "weir.operatorResources" -}}
-{{ include "weir.resources" (list .Values.operator.resources "10m" "64Mi") }}
+{{ include "weir.resources" (list .Values.operator.resources "50m" "192Mi" "10m" "64Mi") }}
+{{- end }}
+
+{{/* For the other commands of weir-operator, which hold no caches. They have the operator's resources, but lower default requests. */}}
+{{- define "weir.operatorCommandResources" -}}
+{{- $resources := .Values.operator.resources | default dict | deepCopy }}
+{{- if deepEqual $resources.requests (dict "cpu" "50m" "memory" "192Mi") }}
+{{- $_ := set $resources "requests" (dict "cpu" "10m" "memory" "64Mi") }}
+{{- end }}
+{{- include "weir.resources" (list $resources "50m" "192Mi" "10m" "64Mi") }}
 {{- end }}

@@ -99,7 +99,7 @@ spec:
         {{- include "weir.container" . | nindent 8 }}
         securityContext:
           {{- include "weir.unprivileged" . | nindent 10 }}
-        resources: {{ include "weir.operatorResources" . }}
+        resources: {{ include "weir.operatorCommandResources" . }}
         volumeMounts: [{name: etcd, mountPath: /etc/weir-etcd, readOnly: true}]
       volumes: [{name: etcd, secret: {secretName: weir-etcd}}]
       {{- end }}

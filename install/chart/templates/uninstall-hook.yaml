@@ -79,5 +79,5 @@ spec:
         {{- end }}
         securityContext:
           {{- include "weir.unprivileged" . | nindent 10 }}
-        resources: {{ include "weir.operatorResources" . }}
+        resources: {{ include "weir.operatorCommandResources" . }}
 {{- end }}

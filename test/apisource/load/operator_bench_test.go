@@ -16,11 +16,6 @@ import (
 func BenchmarkOperator(b *testing.B) {
 	c := startCluster(b)
 	box.CreateCRDs(b, c.api, "*")
-
-	// The objects of this cluster are much more alike than real ones, so their compressed size would say nothing.
-	_, err := c.api.Kubectl("", "config", "set", "clusters.test.disable-compression", "true")
-	require.NoError(b, err)
-
 	for _, pods := range []int{30_000, 150_000} {
 		b.Run(fmt.Sprint("pods=", pods), func(b *testing.B) {
 			c.grow(b, pods, true)
@@ -30,7 +25,7 @@ func BenchmarkOperator(b *testing.B) {
 }
 
 func (c *cluster) measureOperator(b *testing.B) {
-	command := box.CommandIn(b.Context(), c.env.Path(), box.Binary(b, "weir-operator"), "--kubeconfig="+c.api.Admin,
+	command := box.CommandIn(b.Context(), c.env.Path(), box.Binary(b, "weir-operator"), "--kubeconfig="+c.withoutCompression(b),
 		"--own-kinds", "--taints", "--history-days=35", "--leader-elect=false", "--webhook-addr=", "--health-addr=")
 	log := filepath.Join(b.TempDir(), "operator.log")
 	pid := apiserver.Run(b, command, log).Pid()
@@ -48,13 +43,12 @@ func (c *cluster) measureOperator(b *testing.B) {
 	b.ReportMetric(read()/1e6, "read-MB")
 	b.ReportMetric(memory("VmRSS:"), "idle-rss-MiB")
 
-	// The collector makes one pass in a minute.
-	cpuBefore, readBefore := cpuTime(b, pid), read()
+	const busy = 20 * time.Second
+	cpuBefore := cpuTime(b, pid)
 	stop := c.keepChanging(b, 20, podChange, podChange, podChange, nodeChange)
-	time.Sleep(time.Minute)
+	time.Sleep(busy)
 	stop()
-	b.ReportMetric(1000*(cpuTime(b, pid)-cpuBefore).Minutes(), "busy-millicores")
-	b.ReportMetric((read()-readBefore)/1e6, "busy-read-MB")
+	b.ReportMetric(1000*(cpuTime(b, pid)-cpuBefore).Seconds()/busy.Seconds(), "busy-millicores")
 	b.ReportMetric(memory("VmHWM:"), "peak-rss-MiB")
 	require.NotContains(b, apiserver.Tail(log), "msg=deleted")
 }
