@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -18,6 +17,7 @@ import (
 	"github.com/weirnet/weir/offline/workspace"
 	"github.com/weirnet/weir/pkg/egress"
 	"github.com/weirnet/weir/pkg/policy/api"
+	"github.com/weirnet/weir/pkg/source/manifest"
 	"github.com/weirnet/weir/pkg/util/diagnosis"
 )
 
@@ -141,7 +141,7 @@ func readCiliumValues(file string) (*migration.Release, error) {
 	}
 
 	r := &migration.Release{File: file}
-	text, err := os.ReadFile(file)
+	text, err := manifest.ReadGiven(file, manifest.MaxValuesBytes)
 	if err == nil {
 		err = yaml.Unmarshal(text, &r.Values)
 	}

@@ -2,7 +2,6 @@ package cmd
 
 import (
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"github.com/weirnet/weir/offline/folder"
 	"github.com/weirnet/weir/offline/workspace"
 	"github.com/weirnet/weir/pkg/source"
+	"github.com/weirnet/weir/pkg/source/manifest"
 	"github.com/weirnet/weir/pkg/util/spell"
 )
 
@@ -205,10 +205,10 @@ func (a *app) changed(change gen.PolicyChange, what string) error {
 // readInput reads a file, or the standard input for "-".
 func readInput(path string) (text []byte, name string, err error) {
 	if path == "-" {
-		text, err = io.ReadAll(os.Stdin)
+		text, err = manifest.ReadAll(os.Stdin, manifest.MaxOfflineBytes)
 		return text, "stdin", err
 	}
-	text, err = os.ReadFile(path)
+	text, err = manifest.ReadGiven(path, manifest.MaxOfflineBytes)
 	return text, path, err
 }
 

@@ -49,7 +49,7 @@ func (a *app) runFmt(in io.Reader, paths []string, write, check bool) error {
 	for i, name := range files {
 		var text []byte
 		if name == "-" {
-			text, err = io.ReadAll(in)
+			text, err = manifest.ReadAll(in, manifest.MaxOfflineBytes)
 		} else {
 			text, err = manifest.ReadFile(name)
 		}

@@ -15,6 +15,7 @@ import (
 	"sigs.k8s.io/kustomize/api/types"
 
 	"github.com/weirnet/weir/offline/yamltext"
+	input "github.com/weirnet/weir/pkg/source/manifest"
 )
 
 // givenValues returns the values that the user gives to every chart.
@@ -25,7 +26,7 @@ func (t *tree) givenValues() (map[string]any, error) {
 	}
 
 	for _, file := range t.ValueFiles {
-		text, err := os.ReadFile(file)
+		text, err := input.ReadGiven(file, input.MaxValuesBytes)
 		if err != nil {
 			return nil, fmt.Errorf("--values %s: %w", file, err)
 		}

@@ -22,6 +22,9 @@ const EmptyMark = ".weir-empty"
 // MaxOfflineBytes is the longest text that the commands without an agent read.
 const MaxOfflineBytes = 256 << 20
 
+// MaxValuesBytes is the longest file of a chart's values. It is parsed at once, to ten times its size.
+const MaxValuesBytes = 32 << 20
+
 // labMark is a file that lists outside hosts for weir lab. A subfolder named lab that
 // holds it is not searched for objects.
 const labMark = "outside.yaml"
@@ -202,3 +205,22 @@ func refuse(name string, err error) error {
 }
 
 var errNoFile = errors.New("is a pipe, a device or a folder; give a file")
+
+// ReadAll reads a stream, and refuses one of more than limit bytes.
+func ReadAll(from io.Reader, limit int64) ([]byte, error) {
+	text, err := io.ReadAll(io.LimitReader(from, limit+1))
+	if int64(len(text)) > limit {
+		return nil, fmt.Errorf("the input has more than %d MiB; give a smaller one", limit>>20)
+	}
+	return text, err
+}
+
+// ReadGiven is ReadAll for a file or a pipe that the user has named.
+func ReadGiven(name string, limit int64) ([]byte, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return ReadAll(f, limit)
+}
