@@ -170,13 +170,13 @@ func (c *cluster) renderRoot(path string, plain bool) ([]*object, error) {
 func (c *cluster) readPlain(file string) ([]*object, error) {
 	visited := c.Visited[file]
 	c.Visited[file] = true
-	text, err := c.read(file)
+	f, err := c.takeParsed(file)
 	if err != nil {
 		return nil, err
 	}
 
-	objects, err := parse(text, file)
-	if err != nil && !mentionsPolicy(text) && !yamltext.Contains(text, k8s.KindTest, "apiVersion") && !errors.Is(err, yamltext.ErrOversize) {
+	objects, err := f.objects, f.err
+	if err != nil && !mentionsPolicy(f.text) && !yamltext.Contains(f.text, k8s.KindTest, "apiVersion") && !errors.Is(err, yamltext.ErrOversize) {
 		objects, err = nil, nil
 	}
 	if err == nil && !visited && !slices.ContainsFunc(objects, func(o *object) bool { return o.Kind() != "" }) {

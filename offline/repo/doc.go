@@ -3,7 +3,8 @@
 //
 // Read lists the files (scan.go) and finds the roots: the kustomizations, charts and folders
 // that nothing else uses (roots.go). It renders each root, and follows the objects of Flux and
-// Argo CD to local paths (cluster.go). Checkout writes a git revision into a folder.
+// Argo CD to local paths (cluster.go). A long kustomization is built in parts (parts.go).
+// Checkout writes a git revision into a folder.
 // Propose chooses options for a repository (its roots in join.go).
 // Users says what deploys each file, in all roots of the repository (users.go).
 // MisspeltTests finds the tests that would not be run.

@@ -37,6 +37,7 @@ type build struct {
 	parents []string                           // folders whose builds wait for this one
 	files   []string                           // that were read
 	bases   int
+	part    *part // that is being built; nil: everything
 	partial bool  // a resource was left out
 	lenient bool  // a patch may miss its target, and a malformed resource is a gap of its own
 	schema  bool  // a kustomization has replaced the schema
@@ -50,10 +51,10 @@ func (c *cluster) kustomize(dir string, edit func(*build, *types.Kustomization))
 	}
 
 	b := &build{cluster: c, dir: dir, edit: edit}
-	objects, err := b.run()
+	objects, err := b.runInParts()
 	if err != nil && b.err == nil && (b.partial || strings.Contains(err.Error(), "MalformedYAMLError")) {
 		b.lenient = true
-		objects, err = b.run()
+		objects, err = b.runInParts()
 	}
 
 	if err != nil {
@@ -156,6 +157,10 @@ func (b *build) ReadFile(name string) ([]byte, error) {
 		return nil, fs.ErrNotExist // kustomize tries each name of a kustomization, and each folder as a file
 	}
 
+	if b.part != nil && IsKustomization(name) && filepath.Dir(name) == b.dir {
+		return json.Marshal(b.part.Kustomization)
+	}
+
 	var text []byte
 	if !generated {
 		text, b.err = b.read(name)
@@ -165,6 +170,9 @@ func (b *build) ReadFile(name string) ([]byte, error) {
 	}
 	b.files = append(b.files, name)
 	b.Visited[name] = true
+	if b.part != nil {
+		b.part.noteFile(text)
+	}
 
 	if b.err == nil && IsKustomization(name) {
 		text, b.err = b.kustomization(name, text, generated)
@@ -194,8 +202,24 @@ func (b *build) kustomization(file string, text []byte, generated bool) ([]byte,
 	}
 	b.Visited[dir] = true
 
-	var k types.Kustomization
-	var err error
+	k, err := b.parseKustomization(file, text, generated)
+	if err != nil {
+		return nil, err
+	}
+	if b.part != nil {
+		b.part.noteKustomization(k)
+	}
+
+	b.schema = b.schema || len(k.OpenAPI) > 0
+	if err := b.confine(file, &k); err != nil {
+		return nil, err
+	}
+	return json.Marshal(k)
+}
+
+// parseKustomization returns a kustomization with the deployer's changes.
+func (b *build) parseKustomization(file string, text []byte, generated bool) (k types.Kustomization, err error) {
+	dir := filepath.Dir(file)
 	if generated {
 		k.Resources, err = b.listResources(dir)
 	} else {
@@ -205,7 +229,7 @@ func (b *build) kustomization(file string, text []byte, generated bool) ([]byte,
 		}
 	}
 	if err != nil {
-		return nil, err
+		return k, err
 	}
 
 	k.FixKustomization()
@@ -219,11 +243,7 @@ func (b *build) kustomization(file string, text []byte, generated bool) ([]byte,
 	}
 
 	k.BuildMetadata = append(k.BuildMetadata, types.OriginAnnotations)
-	b.schema = b.schema || len(k.OpenAPI) > 0
-	if err := b.confine(file, &k); err != nil {
-		return nil, err
-	}
-	return json.Marshal(k)
+	return k, nil
 }
 
 // listResources returns what Flux deploys from a folder without a kustomization.

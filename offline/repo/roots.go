@@ -5,8 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/weirnet/weir/offline/yamltext"
 	"github.com/weirnet/weir/pkg/util/spell"
@@ -114,13 +117,22 @@ func (t *tree) plainRoots(top string, files []string) (out []*root) {
 func (t *tree) roots(v *inventory) (kept []*root) {
 	used := map[string]bool{}
 	undecided := false // the user must choose, so only the roots with policies are worth counting
-	for _, r := range t.candidates(v) {
+	owners := map[string]*root{}
+	claimed := 0 // the roots of kept that owners has
+
+	candidates := t.candidates(v)
+	if len(v.deployers) == 0 { // a deployer would render most plain files itself
+		t.parseAhead(candidates)
+	}
+	for _, r := range candidates {
 		r.paths = slices.DeleteFunc(r.paths, func(p string) bool { return used[p] })
 		if len(r.paths) == 0 {
 			continue
 		}
 
-		undecided = undecided || (r.rank >= rankOrdinary && t.conflict(kept) != "")
+		for ; !undecided && r.rank >= rankOrdinary && claimed < len(kept); claimed++ {
+			undecided = t.claim(owners, kept[claimed]) != ""
+		}
 		if undecided && r.dir != v.dir && !IsChart(r.dir) && !r.policies {
 			r.cluster = t.deploy()
 		} else {
@@ -134,11 +146,59 @@ func (t *tree) roots(v *inventory) (kept []*root) {
 			earlier.paths = slices.DeleteFunc(earlier.paths, func(p string) bool { return r.cluster.Visited[p] })
 			if len(earlier.paths) < before {
 				earlier.cluster = t.deploy(earlier)
+				clear(owners)
+				claimed = 0
 			}
 		}
 		kept = append(kept, t.splitAlternatives(r)...)
 	}
 	return slices.DeleteFunc(kept, func(r *root) bool { return len(r.paths) == 0 })
+}
+
+// parseAhead parses the files of the plain roots on all cores. Each result serves once, because rendering changes the objects.
+func (t *tree) parseAhead(roots []*root) {
+	var group errgroup.Group
+	group.SetLimit(runtime.GOMAXPROCS(0))
+	t.parsed = map[string]*parsedFile{}
+	for _, r := range roots {
+		if !r.plain {
+			continue
+		}
+		for _, file := range r.paths {
+			if text, err := t.read(file); err == nil {
+				f := &parsedFile{text: text}
+				t.parsed[file] = f
+				group.Go(func() error {
+					f.objects, f.err = parse(text, file)
+					return nil
+				})
+			}
+		}
+	}
+	_ = group.Wait() // no function fails
+}
+
+// parsedFile is a text with the result of parse.
+type parsedFile struct {
+	text    []byte
+	objects []*object
+	err     error
+}
+
+// takeParsed returns a file that parseAhead has prepared, or else reads and parses it.
+func (t *tree) takeParsed(file string) (*parsedFile, error) {
+	if f := t.parsed[file]; f != nil {
+		delete(t.parsed, file)
+		return f, nil
+	}
+
+	text, err := t.read(file)
+	if err != nil {
+		return nil, err
+	}
+	f := &parsedFile{text: text}
+	f.objects, f.err = parse(text, file)
+	return f, nil
 }
 
 // splitAlternatives makes a root of each plain file if the files mostly repeat each other, as

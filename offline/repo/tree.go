@@ -26,11 +26,12 @@ type tree struct {
 	values      map[string]any       // of ValueFiles and Set
 	chartValues map[string]string    // the name of a further file of values, by the folder of a chart that is a root
 	kubeVersion *common.KubeVersion
-	baseCounts  map[string]int       // see countBases
-	realDirs    map[string]string    // see evalSymlinks
-	inputs      map[string]bool      // the paths that were resolved; nil: they are not noted
-	libraries   map[string][]library // see librariesNamed
-	remoteNamed *bool                // see namesRemote
+	parsed      map[string]*parsedFile // see parseAhead
+	baseCounts  map[string]int         // see countBases
+	realDirs    map[string]string      // see evalSymlinks
+	inputs      map[string]bool        // the paths that were resolved; nil: they are not noted
+	libraries   map[string][]library   // see librariesNamed
+	remoteNamed *bool                  // see namesRemote
 }
 
 // openTree takes as the top the git repository around a path, or else the current folder if
