@@ -76,8 +76,12 @@ func (a *app) policyTable() *cobra.Command {
 			}
 			onScreen := a.width > 0 && a.format == "table"
 			q.MarkUncertain = onScreen || a.format == "json"
+			maySumUp := onScreen && whole && !c.Flags().Changed("output")
+			if maySumUp {
+				q.MaxColumns = a.width
+			}
 			tables, err := compute(q, f.Sketch.Ports())
-			if onScreen && whole && !c.Flags().Changed("output") && (err != nil || !a.fits(tables)) { // the error is that of too many cells
+			if maySumUp && (err != nil || !a.fits(tables)) { // the error is that of too many cells or columns
 				return a.printSummary(f, cluster)
 			}
 			if err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/offline/casefile"
 	"github.com/weirnet/weir/offline/folder"
+	"github.com/weirnet/weir/offline/simulate"
 	"github.com/weirnet/weir/offline/testfile"
 	"github.com/weirnet/weir/offline/workspace"
 	"github.com/weirnet/weir/pkg/policy/target"
@@ -186,39 +187,45 @@ func (r *testRun) folder(ctx context.Context, f *folder.Folder) error {
 	for _, b := range f.Broken {
 		r.failedSuite(filepath.Base(b.Path), b.Path, b.Err)
 	}
-	for _, t := range f.Tests {
-		start := time.Now()
-		asked, c, err := t.Run(f.Sketch)
-		if err != nil {
-			r.failedSuite(t.Name, t.Path, err)
-			continue
-		}
-		if r.judge != nil {
+
+	var recheck testfile.Recheck
+	if r.judge != nil {
+		recheck = func(t *testfile.File, c *simulate.Cluster, asked []testfile.Asked) error {
 			if err := r.judge.Take(ctx, c); err != nil {
 				return fmt.Errorf("%s: filling the kernel's maps: %w", t.Path, err)
 			}
-		}
-		suite := testfile.Suite{Name: t.Name, Path: t.Path}
-		for _, one := range asked {
-			if r.judge != nil && one.Passed() {
-				one.Problem = r.askKernel(c, one.Result.Answers)
+			for i, one := range asked {
+				if one.Passed() {
+					asked[i].Problem = r.askKernel(c, one.Result.Answers)
+				}
 			}
-			r.add(&suite, one.Case(t.Path), func(res *testResult) {
+			return nil
+		}
+	}
+	outcomes, err := testfile.RunAll(f.Tests, f.Sketch, recheck)
+	if err != nil {
+		return err
+	}
+
+	for _, o := range outcomes {
+		if o.Err != nil {
+			r.failedSuite(o.Suite.Name, o.Suite.Path, o.Err)
+			continue
+		}
+		for i, one := range o.Asked {
+			r.add(o.Suite.Name, o.Suite.Cases[i], func(res *testResult) {
 				res.Explanations = explanations(one.Result, whytext.JSON)
 				res.result = one.Result
 			})
 		}
-		suite.Took = time.Since(start)
-		r.report.Suites = append(r.report.Suites, suite)
+		r.report.Suites = append(r.report.Suites, o.Suite)
 	}
 	return nil
 }
 
-// add records a case in the suite and in the results; more adds the details of a
-// failure.
-func (r *testRun) add(s *testfile.Suite, c testfile.Case, more func(*testResult)) {
-	s.Cases = append(s.Cases, c)
-	result := testResult{Test: s.Name, Name: c.Name, Place: c.Place, Passed: c.Problem == "", Problem: c.Problem}
+// add records a case of a test in the results; more adds the details of a failure.
+func (r *testRun) add(test string, c testfile.Case, more func(*testResult)) {
+	result := testResult{Test: test, Name: c.Name, Place: c.Place, Passed: c.Problem == "", Problem: c.Problem}
 	if !result.Passed {
 		more(&result)
 	}
@@ -238,7 +245,7 @@ func readCases(path string) (*casefile.Set, error) {
 		return nil, nil //nolint:nilerr // a folder or a pipe, or reported where it is read as YAML
 	}
 	if z, err := gzip.NewReader(bytes.NewReader(text)); err == nil {
-		if text, err = io.ReadAll(z); err != nil {
+		if text, err = manifest.ReadAll(z, manifest.MaxOfflineBytes); err != nil {
 			return nil, fmt.Errorf("reading %s: %w", path, err)
 		}
 	}
@@ -276,7 +283,8 @@ func (r *testRun) play(ctx context.Context, path string, set *casefile.Set) {
 			}
 			one.Detail = strings.Join(cells, "\n")
 		}
-		r.add(&suite, one, func(res *testResult) { res.Cells = cells })
+		suite.Cases = append(suite.Cases, one)
+		r.add(suite.Name, one, func(res *testResult) { res.Cells = cells })
 	}
 	suite.Took = time.Since(start)
 	r.report.Suites = append(r.report.Suites, suite)
@@ -309,14 +317,14 @@ func (a *app) writeResults(r *testRun) error {
 		}
 	}
 
-	failures := ""
+	var failures strings.Builder
 	for _, res := range r.results.Results {
 		if !res.Passed {
 			detail := a.failureText(res.Problem, res.result)
 			if len(res.Cells) > 0 {
 				detail = strings.Join(res.Cells, "\n")
 			}
-			failures += fmt.Sprintf("\n%s: %s\n%s\n", res.Place, res.Name, indented(detail))
+			fmt.Fprintf(&failures, "\n%s: %s\n%s\n", res.Place, res.Name, indented(detail))
 		}
 	}
 
@@ -328,7 +336,7 @@ func (a *app) writeResults(r *testRun) error {
 	if r.kernel && !r.cases {
 		result += "\nthe expectations were also checked with the programs in the kernel" + r.unjudged
 	}
-	return a.printResult(result, failures)
+	return a.printResult(result, failures.String())
 }
 
 // listExpectations prints a line for each. Of policy cases only those that failed have one.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/weirnet/weir/offline/folder"
 	"github.com/weirnet/weir/offline/gate"
@@ -51,22 +50,25 @@ func removedExpectations(base, head *folder.Folder) (unmet, met []Remark) {
 		}
 	}
 
+	var removed []*testfile.File
 	for _, t := range base.Tests {
-		removed := *t
-		removed.Expectations = slices.DeleteFunc(slices.Clone(t.Expectations), func(e testfile.Expectation) bool { return known[name(e)] })
-		if len(removed.Expectations) == 0 {
-			continue
+		rest := *t
+		rest.Expectations = slices.DeleteFunc(slices.Clone(t.Expectations), func(e testfile.Expectation) bool { return known[name(e)] })
+		if len(rest.Expectations) > 0 {
+			removed = append(removed, &rest)
 		}
+	}
 
-		asked, _, err := removed.Run(head.Sketch)
-		for i, e := range removed.Expectations {
-			note := Remark{Rule: "test", Level: lint.Note, File: t.Path, Line: e.Line, Text: "removed: " + name(e)}
+	outcomes, _ := testfile.RunAll(removed, head.Sketch, nil) // only a recheck can fail
+	for n, o := range outcomes {
+		for i, e := range removed[n].Expectations {
+			note := Remark{Rule: "test", Level: lint.Note, File: o.Suite.Path, Line: e.Line, Text: "removed: " + name(e)}
 			switch {
-			case err != nil:
+			case o.Err != nil:
 				note.Text += "; the test does not fit HEAD"
 				unmet = append(unmet, note)
-			case !asked[i].Passed():
-				note.Text += "; HEAD does not meet it: " + asked[i].Problem
+			case !o.Asked[i].Passed():
+				note.Text += "; HEAD does not meet it: " + o.Asked[i].Problem
 				unmet = append(unmet, note)
 			default:
 				met = append(met, note)
@@ -115,24 +117,14 @@ func runTests(f *folder.Folder) (report testfile.Report, unmet map[testfile.Case
 		report.Suites = append(report.Suites, testfile.Broken(filepath.Base(b.Path), b.Path, b.Err))
 	}
 
-	for _, t := range f.Tests {
-		start := time.Now()
-		asked, _, err := t.Run(f.Sketch)
-		if err != nil {
-			report.Suites = append(report.Suites, testfile.Broken(t.Name, t.Path, err))
-			continue
-		}
-
-		suite := testfile.Suite{Name: t.Name, Path: t.Path}
-		for _, one := range asked {
-			c := one.Case(t.Path)
-			suite.Cases = append(suite.Cases, c)
+	outcomes, _ := testfile.RunAll(f.Tests, f.Sketch, nil) // only a recheck can fail
+	for _, o := range outcomes {
+		for i, one := range o.Asked {
 			if !one.Passed() {
-				unmet[c] = &one
+				unmet[o.Suite.Cases[i]] = &one
 			}
 		}
-		suite.Took = time.Since(start)
-		report.Suites = append(report.Suites, suite)
+		report.Suites = append(report.Suites, o.Suite)
 	}
 	return report, unmet
 }

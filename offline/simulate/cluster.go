@@ -35,12 +35,13 @@ type Cluster struct {
 	judgesNodes bool // there are host policies
 	allPods     bool // see indexAllPods
 	states      map[string]policy.MapState
-	shared      map[string]policy.MapState // by stateKey
-	rules       map[string]types.RuleID    // by RuleRef.Key
-	refs        []*types.RuleRef           // by number, less one
-	sets        dictionary                 // by L7Set.Key
-	possible    map[string][]*types.Policy // see possiblePolicies
-	gateways    map[string]gateways        // see newGateways
+	shared      map[string]policy.MapState  // by stateKey
+	rules       map[string]types.RuleID     // by RuleRef.Key
+	refs        []*types.RuleRef            // by number, less one
+	sets        dictionary                  // by L7Set.Key
+	possible    map[string][]*types.Policy  // see possiblePolicies
+	gateways    map[string]gateways         // see newGateways
+	workloads   map[workloadName][]Workload // see FindWorkloads
 	frontends   func() Frontends
 	dns
 }

@@ -24,6 +24,8 @@ type Query struct {
 	MarkUncertain bool
 	// KeepCells lets a table answer Table.Cell.
 	KeepCells bool
+	// MaxColumns lets a table give up once it is wider; 0: only the limit of cells applies.
+	MaxColumns int
 }
 
 // Prefix returns the destination if it is an address or a CIDR.

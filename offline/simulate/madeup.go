@@ -121,29 +121,33 @@ func (c *Cluster) Uncertain(e explain.Explanation) bool {
 
 // uncertainColumns returns the columns in which the verdict of a row is uncertain.
 func (t *tabulator) uncertainColumns(row int) (out []int) {
-	c := t.clusters[0]
-	source := t.rows[row]
-	from := t.example(source)
+	from := t.example(t.rows[row])
 	for i, col := range t.columns {
-		f := family(bit(col.cells[row][ipv4] == Nothing))
-		if col.group == nil || col.cells[row][f] == Nothing {
-			continue
-		}
-
-		of := func(p *profile) endVerdict {
-			s := p.at(col.keys[f])
-			v := endVerdict{denies: s.verdict == types.Deny}
-			if s.rule != 0 {
-				v.by = c.refs[s.rule-1]
-			}
-			return v
-		}
-		l := linkOf(source.classes[0][f], col.group.classes[0][f])
-		if c.isUncertain(from, t.example(col.group), col.keys[f], of(l.egress), of(l.ingress)) {
+		if t.isUncertainCell(from, row, col) {
 			out = append(out, i)
 		}
 	}
 	return out
+}
+
+// isUncertainCell takes the example of the row as from.
+func (t *tabulator) isUncertainCell(from End, row int, col column) bool {
+	c := t.clusters[0]
+	f := family(bit(col.cells[row][ipv4] == Nothing))
+	if col.group == nil || col.cells[row][f] == Nothing {
+		return false
+	}
+
+	of := func(p *profile) endVerdict {
+		s := p.at(col.keys[f])
+		v := endVerdict{denies: s.verdict == types.Deny}
+		if s.rule != 0 {
+			v.by = c.refs[s.rule-1]
+		}
+		return v
+	}
+	l := linkOf(t.rows[row].classes[0][f], col.group.classes[0][f])
+	return c.isUncertain(from, t.example(col.group), col.keys[f], of(l.egress), of(l.ingress))
 }
 
 // example returns a member of a group, if possible a made-up one.

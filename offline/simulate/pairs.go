@@ -107,7 +107,11 @@ func newSourceIndex(sources []*group) sourceIndex {
 func (x sourceIndex) narrow(candidates []*group, to *group) []*group {
 	found := slices.Clone(x.nodes)
 	for _, classes := range to.classes {
-		rules := cmp.Or(classes[:]...).rules[types.Ingress]
+		own := cmp.Or(classes[:]...)
+		if own == nil { // a table has only one cluster
+			continue
+		}
+		rules := own.rules[types.Ingress]
 		if rules == nil || rules.policy.Ingress.Default.Verdict != types.Deny {
 			return candidates
 		}

@@ -55,6 +55,8 @@ type Row struct {
 	Cells []string `json:"cells"`
 	// Uncertain holds the indexes of the cells whose verdict rests on labels that a made-up pod lacks.
 	Uncertain []int `json:"uncertain,omitempty"`
+	// Allowed takes the place of Cells in an AllowedTable. The keys are the indexes of the columns.
+	Allowed map[int]string `json:"allowed,omitempty"`
 }
 
 // Group lists the pods, entities or address blocks behind a name in a table.
@@ -69,6 +71,11 @@ type Group struct {
 
 // maxCells is the most cells of a table.
 const maxCells = 10_000_000
+
+// TooLargeError refuses a table.
+type TooLargeError string
+
+func (e TooLargeError) Error() string { return string(e) }
 
 // Tables judges the connections of a query. The result is one table, or for a Query.Pod
 // without Query.To two: from the pod, and to it. declared gives the ports of a pod or host.
@@ -135,6 +142,9 @@ func (t tabulator) table(rows, destinations []*group) (Table, error) {
 		if width := len(t.columns) + len(destinations) - i; len(rows)*width > t.most {
 			return Table{}, t.tooLarge(width)
 		}
+		if t.MaxColumns > 0 && len(t.columns) > t.MaxColumns {
+			return Table{}, TooLargeError(fmt.Sprintf("the table would have more than %d columns", t.MaxColumns))
+		}
 		columns := t.columnsOf(to)
 		f, isBlock := to.block()
 		if len(columns) > 0 && !(isBlock && sameColumns(columns, world, f)) {
@@ -185,8 +195,8 @@ func (t *tabulator) tooLarge(columns int) error {
 	if names := t.clusters[0].Names(); t.Pod == "" && len(names) > 0 {
 		example = ", such as --pod " + names[0]
 	}
-	return fmt.Errorf("the table would have %d rows and about %d columns, but at most %d cells are allowed; ask for less with --pod or --to%s",
-		len(t.rows), columns, t.most, example)
+	return TooLargeError(fmt.Sprintf("the table would have %d rows and about %d columns, but at most %d cells are allowed; ask for less with --pod or --to%s",
+		len(t.rows), columns, t.most, example))
 }
 
 // block returns the family of a group of regions other than the world.

@@ -12,11 +12,16 @@ import (
 
 // Ask puts a question to a cluster; see target.Ask.
 func Ask(c *simulate.Cluster, q target.Question) (target.Result, error) {
-	from, to := replicatedWorkload(c, q.From), replicatedWorkload(c, q.To)
+	return cluster{Cluster: c}.askByNames(q)
+}
+
+// askByNames also takes the names of workloads that have several pods.
+func (c cluster) askByNames(q target.Question) (target.Result, error) {
+	from, to := replicatedWorkload(c.Cluster, q.From), replicatedWorkload(c.Cluster, q.To)
 	if from != nil || to != nil {
-		return askWorkloads(c, q, from, to)
+		return c.askWorkloads(q, from, to)
 	}
-	return cluster{Cluster: c}.ask(q)
+	return c.ask(q)
 }
 
 // ask adds the frontends of Services and the egress gateways to the answers of target.Ask.
@@ -40,6 +45,7 @@ type cluster struct {
 	*simulate.Cluster
 	destination     string   // a workload of which only some pods count; may be empty
 	destinationPods []string // these
+	withoutChanges  bool     // the explanations need not say what would reverse a verdict
 }
 
 func (c cluster) Named(name string) ([]target.End, error) {
@@ -93,6 +99,9 @@ func (c cluster) Question(from, to target.End) (*policy.Index, explain.Question)
 		return out
 	}
 	q := c.Cluster.Question(end(from), end(to))
+	if c.withoutChanges {
+		q.Policies = nil
+	}
 	if names := c.NamesOf(end(to), to.LookedUp); names != nil {
 		q.To.Name, q.To.Names, q.To.Identity = to.Name, names, c.WithNames(end(to), names...).Identity
 	}

@@ -23,8 +23,11 @@ func (c cluster) serviceOf(q target.Question) *workload.Service {
 	}
 
 	name, _, _ := strings.Cut(rest, ":")
-	for key, s := range c.Catalog().Services {
-		if key == name || s.Name == name { // target.Ask refuses a name that is not unique
+	if s := c.Catalog().Services[name]; s != nil {
+		return s
+	}
+	for _, s := range c.Catalog().Services {
+		if s.Name == name { // target.Ask refuses a name that is not unique
 			return s
 		}
 	}

@@ -63,27 +63,44 @@ func (f *File) Sketch(s simulate.Sketch) simulate.Sketch {
 
 // Run asks the world with what the test adds for every expectation. The error says that there is no such world.
 func (f *File) Run(s simulate.Sketch) ([]Asked, *simulate.Cluster, error) {
-	w, err := f.Sketch(s).World()
+	c, err := f.cluster(s)
 	if err != nil {
 		return nil, nil, err
 	}
+	return f.ask(c), c, nil
+}
+
+// cluster returns the world with what the test adds.
+func (f *File) cluster(s simulate.Sketch) (*simulate.Cluster, error) {
+	w, err := f.Sketch(s).World()
+	if err != nil {
+		return nil, err
+	}
 	c, err := simulate.New(w, nil)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	for name, addrs := range f.Names {
 		c.AddName(name, addrs)
 	}
-	out := make([]Asked, len(f.Expectations))
-	for i, e := range f.Expectations {
-		out[i] = e.ask(c)
-	}
-	return out, c, nil
+	return c, nil
 }
 
-func (e Expectation) ask(c *simulate.Cluster) Asked {
+// ask searches the changes that would reverse a verdict only after a failure, because that search reads all policies.
+func (f *File) ask(c *simulate.Cluster) []Asked {
+	out := make([]Asked, len(f.Expectations))
+	for i, e := range f.Expectations {
+		out[i] = e.ask(cluster{Cluster: c, withoutChanges: true})
+		if !out[i].Passed() {
+			out[i] = e.ask(cluster{Cluster: c})
+		}
+	}
+	return out
+}
+
+func (e Expectation) ask(c cluster) Asked {
 	a := Asked{Expectation: e}
-	r, err := Ask(c, target.Question{From: e.From, To: e.To, Port: e.Port, Family: e.Family, Request: e.Request})
+	r, err := c.askByNames(target.Question{From: e.From, To: e.To, Port: e.Port, Family: e.Family, Request: e.Request})
 	if err != nil {
 		a.Problem = err.Error()
 		return a

@@ -57,14 +57,7 @@ func findWorkload(c *simulate.Cluster, name string) (*simulate.Workload, error) 
 		return nil, nil
 	}
 
-	var found []simulate.Workload
-	for _, w := range c.Workloads() {
-		inNamespace := wanted.namespace == "" || wanted.namespace == w.Namespace
-		if inNamespace && w.Kind == wanted.kind && w.Name == wanted.name {
-			found = append(found, w)
-		}
-	}
-
+	found := c.FindWorkloads(wanted.namespace, wanted.kind, wanted.name)
 	switch {
 	case len(found) == 1:
 		return &found[0], nil
@@ -110,21 +103,20 @@ func endsOfPods(c *simulate.Cluster, pods []string) ([]simulate.End, error) {
 }
 
 // askWorkloads asks a question of which an end stands for several pods. The other workload may be nil.
-func askWorkloads(c *simulate.Cluster, q target.Question, from, to *simulate.Workload) (target.Result, error) {
+func (c cluster) askWorkloads(q target.Question, from, to *simulate.Workload) (target.Result, error) {
 	// Nobody means a pod's connection to itself by the pod's workload. So within one
 	// workload, the first pod asks the others.
 	if from != nil && to != nil && from.String() == to.String() {
 		q.From = from.Pods[0]
 		from = nil
 	}
-	asked := cluster{Cluster: c}
 	if from == nil && to != nil {
-		source, _ := Named(c, q.From) // empty for a CIDR or the like
-		asked.destination = q.To
-		asked.destinationPods = slices.DeleteFunc(slices.Clone(to.Pods), func(pod string) bool { return pod == source })
+		source, _ := Named(c.Cluster, q.From) // empty for a CIDR or the like
+		c.destination = q.To
+		c.destinationPods = slices.DeleteFunc(slices.Clone(to.Pods), func(pod string) bool { return pod == source })
 	}
 
-	result, err := asked.ask(q)
+	result, err := c.ask(q)
 
 	// The headline of an answer in several parts has the name of the first pod.
 	if from != nil && result.From != "" {
