@@ -30,7 +30,7 @@ func recordedAt(until time.Time, rows ...*history.Row) *snapshot {
 // drawn returns the colours or the notes of each pair of cards.
 func drawn(s *snapshot, ring ...*flowv1.Edge) map[string]string {
 	s.connect()
-	d := s.draw(anyFlow, &flowv1.GetMapResponse{Edges: ring})
+	d := s.draw(s.drawRecord("", anyFlow), &flowv1.GetMapResponse{Edges: ring})
 
 	colours := map[string][]string{}
 	for _, e := range d.edges {

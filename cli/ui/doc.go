@@ -28,7 +28,7 @@
 // an agent explains a flow, so the page needs only one panel for both. A cell may stand for many pods, addresses and
 // ports. Its explanation is about one connection that has the cell's verdict, and its remedy is for all of them. All
 // answers are about the files as the last Table has read them. The page watches Stamp, and asks for a new table when
-// that changes.
+// that changes. If the table would be too large, the page gets only the cells that allow something.
 //
 // # Remedies
 //

@@ -27,6 +27,22 @@ func newDrawing() *drawing {
 	return &drawing{edges: wire.Map{}, closed: map[string]string{}, unknown: map[string]string{}}
 }
 
+// clone returns a drawing to which edges can be added. It shares the present ones.
+func (d *drawing) clone() *drawing {
+	return &drawing{edges: maps.Clone(d.edges), closed: maps.Clone(d.closed), unknown: maps.Clone(d.unknown)}
+}
+
+// keepNamespace removes the edges that have no end in a namespace.
+func (d *drawing) keepNamespace(namespace string) {
+	for key, e := range d.edges {
+		if clientOf(key).namespace != namespace && serverOf(key).namespace != namespace {
+			delete(d.edges, key)
+			delete(d.closed, e.Flow)
+			delete(d.unknown, e.Flow)
+		}
+	}
+}
+
 // add enters an edge that stands for some connections or flows.
 func (d *drawing) add(e *flowv1.Edge, state state, note string, count uint64) {
 	e.Allowed, e.Audited = 0, 0

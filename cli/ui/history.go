@@ -61,6 +61,7 @@ type snapshot struct {
 	connections []*connection          // the newest first
 	byRow       map[string]*connection // by the name of each row
 	allEdges    func() map[edgeKey][]*connection
+	drawn       atomic.Pointer[drawnRecord] // see drawRecord
 
 	routine    map[edgeKey]string // the kinds of probes and scrapes
 	allowedNow map[string]string  // by the name of an audited row: the name of a row that shows that it is allowed by now, or ""

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
+	"strings"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -19,12 +20,16 @@ import (
 	"github.com/weirnet/weir/pkg/mesh"
 )
 
+// maxUnchosenEdges is the size of the largest map that is sent whole although a namespace is chosen.
+const maxUnchosenEdges = 2000
+
 // rowFields matches the fields of filters that a row of the history has.
 var rowFields = regexp.MustCompile(`^((source_|destination_)?(ip|pod|label|fqdn|service|workload|namespace|cluster_name)` +
 	`|(destination_)?port|type|protocol|verdict|traffic_direction|ip_version)$`)
 
 // drawMap answers with the edges of the history and the rings, and adds the fields "modes", "routine", "closed", "unknown",
-// "unreviewed", "hostNetwork", and "coverage" with "briefGaps" or else "ringOnly".
+// "unreviewed", "hostNetwork", and "coverage" with "briefGaps" or else "ringOnly". Of a large map it sends only the edges of
+// the chosen namespace, which the field "only" then names.
 func (p *Page) drawMap(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
 	defer cancel()
@@ -67,7 +72,13 @@ func (p *Page) mapOf(ctx context.Context, filter, span, namespace string) ([]byt
 		}
 		fields["coverage"] = s.Summary(namespace).Lines()
 		fields["briefGaps"] = s.hasOnlyBriefGaps(namespace)
-		d = s.draw(wanted, m)
+		d = s.draw(s.drawRecord(filter, wanted), m)
+	}
+
+	// With all edges, the page changes the level without a wait. Its own namespaces, such as (nodes), are not ours.
+	if len(d.edges) > maxUnchosenEdges && namespace != "" && !strings.HasPrefix(namespace, "(") {
+		d.keepNamespace(namespace)
+		fields["only"] = namespace
 	}
 
 	d.edges.Fill(m)
@@ -107,14 +118,31 @@ func (s *snapshot) ringEdges(m *flowv1.GetMapResponse) wire.Map {
 	return edges
 }
 
-// draw returns the wanted connections of the record. The rings add the denials since then, because one end's denial decides.
-// They add other edges only for the nodes that keep no history.
-func (s *snapshot) draw(wanted func(*flow.Flow) bool, rings *flowv1.GetMapResponse) *drawing {
-	d := newDrawing()
-	recorded := s.byEdge(wanted)
-	for _, connections := range recorded {
-		d.addConnections(s, connections)
+// drawnRecord is the part of a map that stays the same for all polls of a snapshot. Nobody changes it.
+type drawnRecord struct {
+	*drawing
+	filter      string
+	connections map[edgeKey][]*connection
+}
+
+// drawRecord draws the connections that a filter wants, and remembers those of the last filter.
+func (s *snapshot) drawRecord(filter string, wanted func(*flow.Flow) bool) *drawnRecord {
+	if last := s.drawn.Load(); last != nil && last.filter == filter {
+		return last
 	}
+
+	r := &drawnRecord{drawing: newDrawing(), filter: filter, connections: s.byEdge(wanted)}
+	for _, connections := range r.connections {
+		r.addConnections(s, connections)
+	}
+	s.drawn.Store(r)
+	return r
+}
+
+// draw returns the connections of the record. The rings add the denials since then, because one end's denial decides.
+// They add other edges only for the nodes that keep no history.
+func (s *snapshot) draw(record *drawnRecord, rings *flowv1.GetMapResponse) *drawing {
+	d, recorded := record.clone(), record.connections
 
 	silent := 0
 	for _, n := range s.Nodes {

@@ -9,7 +9,9 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -67,21 +69,40 @@ func (p *Page) routes() http.Handler {
 
 	mux := http.NewServeMux()
 	mux.Handle("GET /", http.FileServerFS(static))
-	mux.HandleFunc("GET /api/table", p.table)
-	mux.HandleFunc("GET /api/flow", p.explain)
-	if p.Folder == nil {
-		mux.HandleFunc("GET /api/{question}", p.answer)
-		mux.HandleFunc("GET /api/map", p.drawMap)
-		mux.HandleFunc("GET /api/open", p.openWorkloads)
-		mux.HandleFunc("GET /api/settled", p.settledWorkloads)
-		mux.HandleFunc("GET /api/unapplied", p.unappliedEffects)
-		mux.HandleFunc("GET /api/stream", p.stream)
-		mux.HandleFunc("POST /api/diff", p.diff)
-	} else {
-		mux.HandleFunc("GET /api/stamp", p.stamp)
+	for pattern, handler := range p.handlers() {
+		mux.HandleFunc(pattern, handler)
 	}
 	return mux
 }
+
+// handlers returns the questions of the page by their patterns.
+func (p *Page) handlers() map[string]http.HandlerFunc {
+	if p.Folder != nil {
+		return map[string]http.HandlerFunc{
+			"GET /api/table": p.table,
+			"GET /api/flow":  p.explain,
+			"GET /api/stamp": p.stamp,
+		}
+	}
+	return map[string]http.HandlerFunc{
+		"GET /api/table":      p.table,
+		"GET /api/flow":       p.explain,
+		"GET /api/status":     answer(p.status),
+		"GET /api/namespaces": answer(p.namespaceMenu),
+		"GET /api/policies":   answer(p.policies),
+		"GET /api/endpoints":  answer(p.endpoints),
+		"GET /api/{question}": refuseQuestion,
+		"GET /api/map":        p.drawMap,
+		"GET /api/open":       p.openWorkloads,
+		"GET /api/settled":    p.settledWorkloads,
+		"GET /api/unapplied":  p.unappliedEffects,
+		"GET /api/stream":     p.stream,
+		"POST /api/diff":      p.diff,
+	}
+}
+
+// Routes returns the patterns of the page's questions, for test/bench/commands.
+func (p *Page) Routes() []string { return slices.Sorted(maps.Keys(p.handlers())) }
 
 func setHeaders(h http.Header, policy string) {
 	h.Set("Content-Security-Policy", policy)
@@ -104,30 +125,38 @@ func (p *Page) Handler() http.Handler {
 	})
 }
 
-func (p *Page) answer(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
-	defer cancel()
-	m, err := p.ask(ctx, r)
-	var text []byte
-	if err == nil {
-		text, err = protojson.MarshalOptions{EmitDefaultValues: true}.Marshal(m)
+// answer serves a question whose answer is one message. ask gets the parameter q.
+func answer(ask func(ctx context.Context, argument string) (proto.Message, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
+		defer cancel()
+		m, err := ask(ctx, r.FormValue("q"))
+		var text []byte
+		if err == nil {
+			text, err = protojson.MarshalOptions{EmitDefaultValues: true}.Marshal(m)
+		}
+		reply(w, "application/json", text, err)
 	}
-	reply(w, "application/json", text, err)
 }
 
-func (p *Page) ask(ctx context.Context, r *http.Request) (proto.Message, error) {
-	question, argument := r.PathValue("question"), r.FormValue("q")
-	switch question {
-	case "status":
-		return p.Source.GetStatus(ctx, &flowv1.GetStatusRequest{})
-	case "namespaces":
-		return p.namespaces(ctx)
-	case "policies":
-		return p.Source.ListPolicies(ctx, &flowv1.ListPoliciesRequest{Detail: argument})
-	case "endpoints":
-		return p.Source.ListEndpoints(ctx, &flowv1.ListEndpointsRequest{Detail: argument})
-	}
-	return nil, fmt.Errorf("%q is not a question of the page", question)
+func (p *Page) status(ctx context.Context, _ string) (proto.Message, error) {
+	return p.Source.GetStatus(ctx, &flowv1.GetStatusRequest{})
+}
+
+func (p *Page) namespaceMenu(ctx context.Context, _ string) (proto.Message, error) {
+	return p.namespaces(ctx)
+}
+
+func (p *Page) policies(ctx context.Context, detail string) (proto.Message, error) {
+	return p.Source.ListPolicies(ctx, &flowv1.ListPoliciesRequest{Detail: detail})
+}
+
+func (p *Page) endpoints(ctx context.Context, detail string) (proto.Message, error) {
+	return p.Source.ListEndpoints(ctx, &flowv1.ListEndpointsRequest{Detail: detail})
+}
+
+func refuseQuestion(w http.ResponseWriter, r *http.Request) {
+	reply(w, "", nil, fmt.Errorf("%q is not a question of the page", r.PathValue("question")))
 }
 
 // withFields returns the JSON of a message with further fields.

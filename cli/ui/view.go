@@ -64,21 +64,35 @@ func (v *FolderView) Table() (any, error) {
 	}
 
 	ports := f.Sketch.Ports()
-	tables, err := cluster.Tables(simulate.Query{MarkUncertain: true, KeepCells: true}, ports)
-	if err != nil {
-		return nil, fmt.Errorf("%w (flags of weir policy table)", err)
-	}
+	table, leftOut := tableOf(cluster, ports)
 
-	v.last = &reading{RemedyDirectory{Sketch: f.Sketch, Cluster: cluster}, tables[0], texts}
+	v.last = &reading{RemedyDirectory{Sketch: f.Sketch, Cluster: cluster}, table, texts}
 	return map[string]any{
 		"path":      f.Path,
 		"stamp":     stamp,
 		"summary":   simulate.Summary(cluster, f.RemoteReleases),
-		"table":     tables[0],
-		"portNames": portNames(tables[0], ports),
-		"nodes":     nodeNames(tables[0], cluster),
+		"table":     table,
+		"leftOut":   leftOut,
+		"portNames": portNames(table, ports),
+		"nodes":     nodeNames(table, cluster),
 		"unread":    append([]string{}, f.Unread...),
 	}, nil
+}
+
+// tableOf returns as much of the table as a page can hold, and a sentence about the rest.
+// These tables name no Service, so they fail only by their size.
+func tableOf(c *simulate.Cluster, ports func(name string) []simulate.Port) (table simulate.Table, leftOut string) {
+	const advice = "For all verdicts of one workload, run: weir policy table DIR --pod NAME"
+
+	if tables, err := c.Tables(simulate.Query{MarkUncertain: true, KeepCells: true}, ports); err == nil {
+		return tables[0], ""
+	}
+	table, err := c.AllowedTable(ports)
+	if err != nil {
+		empty := simulate.Table{Columns: []string{}, Destinations: []string{}, Rows: []simulate.Row{}, Groups: []simulate.Group{}, Notes: []string{}}
+		return empty, fmt.Sprintf("Only the summary is shown, because %v. %s", err, advice)
+	}
+	return table, "Only the allowed connections are shown, because the whole table would be too large. " + advice
 }
 
 // Explain explains one connection of the cell "ROW>COLUMN" of the last table. If the families differ, it is a denied one,
@@ -92,7 +106,7 @@ func (v *FolderView) Explain(name string) (*flowv1.ExplainResponse, Remedy, erro
 	to, family, _ := strings.Cut(rest, ">")
 	row := slices.IndexFunc(r.table.Rows, func(r simulate.Row) bool { return r.Name == from })
 	column := slices.Index(r.table.Columns, to)
-	if row < 0 || column < 0 || r.table.Rows[row].Cells[column] == string(simulate.Nothing) {
+	if row < 0 || column < 0 || r.table.Rows[row].Cell(column) == string(simulate.Nothing) {
 		return nil, Remedy{}, errors.New("the table has no such cell any more; choose another one")
 	}
 
@@ -150,7 +164,7 @@ func portNames(t simulate.Table, declared func(name string) []simulate.Port) []s
 
 // nodeNames returns those rows and destinations that are nodes or API servers.
 func nodeNames(t simulate.Table, c *simulate.Cluster) []string {
-	names := slices.Clone(t.Destinations)
+	names := append([]string{}, t.Destinations...)
 	for _, r := range t.Rows {
 		names = append(names, r.Name)
 	}

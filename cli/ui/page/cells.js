@@ -5,16 +5,17 @@ import { holds } from "./graph.js";
  * @typedef {import("./graph.js").Edge} Edge
  * @typedef {import("./graph.js").Workload} Workload
  * @typedef {{name: string, members: string[]}} Group
- * @typedef {{rows: {name: string, cells: string[], uncertain?: number[]}[], columns: string[], destinations: string[], groups: Group[], notes: string[]}} Table
+ * @typedef {{rows: {name: string, cells: string[], allowed?: Record<number, string>, uncertain?: number[]}[], columns: string[], destinations: string[], groups: Group[], notes: string[]}} Table
  * @typedef {object} Folder
  * @property {string} path
  * @property {string} stamp of its files when they were read
  * @property {{title: string, lines: string[]}[]} summary
  * @property {Table} table
+ * @property {string} leftOut what a large table lacks; its rows have `allowed` in place of `cells`
  * @property {string[]} portNames by column
  * @property {string[]} nodes the rows and destinations that are nodes or API servers
  * @property {string[]} unread
- * @typedef {{name: string, end: Workload, cells: string[], uncertain?: number[]}} Row
+ * @typedef {{name: string, end: Workload, cells: Record<number, string>, uncertain?: number[]}} Row
  * @typedef {{name: string, end: Workload, port: string, portName: string, index: number}} Column
  * @typedef {{title: string, rows: Row[], columns: Column[]}} Block
  */
@@ -37,8 +38,18 @@ export function endOf(name) {
 /** @type {(letter: string) => "allowed" | "denied"} */
 export const outcomeOf = (letter) => ("IEB".includes(letter) ? "denied" : "allowed");
 
-/** @type {(cell: string, verdict?: string) => boolean} whether any family has the verdict */
-export const matches = (cell, verdict) => cell != "-" && (!verdict || outcomeOf(cell[0]) == verdict || outcomeOf(cell[cell.length - 1]) == verdict);
+/** @type {(cell?: string, verdict?: string) => boolean} whether any family has the verdict */
+export const matches = (cell = "-", verdict = "") => cell != "-" && (!verdict || outcomeOf(cell[0]) == verdict || outcomeOf(cell[cell.length - 1]) == verdict);
+
+/**
+ * Returns a function that finds the columns in which a row has a verdict. It passes over the cells that a large table lacks.
+ * @type {(columns: Column[], verdict?: string) => (row: Row) => Column[]}
+ */
+export function matcherOf(columns, verdict) {
+  const byIndex = new Map(columns.map((c) => [c.index, c]));
+  const candidates = (/** @type {Row} */ { cells }) => (Array.isArray(cells) ? columns : Object.keys(cells).flatMap((index) => byIndex.get(Number(index)) ?? []));
+  return (row) => candidates(row).filter((c) => matches(row.cells[c.index], verdict));
+}
 
 /** @type {(row: Row, column: Column) => string} by which the server explains a cell */
 const cellName = (row, column) => `${row.name}>${column.name}`;
@@ -65,12 +76,12 @@ export function edgesOf(row, column) {
 }
 
 /** @type {(folder: Folder) => {rows: Row[], columns: Column[]}} */
-export function linesOf({ table, portNames, nodes }) {
+export function linesOf({ table, leftOut, portNames, nodes }) {
   const members = new Map(table.groups.map((g) => [g.name, g.members]));
   const nodeNames = new Set(nodes);
   const described = (/** @type {string} */ name) => ({ ...endOf(name), members: members.get(name), isNode: nodeNames.has(name) });
 
-  const rows = table.rows.map((r) => ({ ...r, end: described(r.name) }));
+  const rows = table.rows.map((r) => ({ ...r, cells: leftOut ? r.allowed ?? {} : r.cells, end: described(r.name) }));
   const columns = table.destinations.map((to, index) => {
     const name = table.columns[index];
     return { name, end: described(to), port: name.slice(to.length + 1), portName: portNames[index], index };
@@ -89,9 +100,19 @@ export function blocksOf(folder, namespace, verdict) {
   return [
     { title: namespace ? `From ${namespace}` : "Who can reach whom", rows: rows.filter(inside), columns },
     { title: `From elsewhere to ${namespace}`, rows: rows.filter((r) => !inside(r)), columns: columns.filter(inside) },
-  ].map((b) => ({
-    title: b.title,
-    rows: b.rows.filter((r) => b.columns.some((c) => matches(r.cells[c.index], verdict))),
-    columns: b.columns.filter((c) => b.rows.some((r) => matches(r.cells[c.index], verdict))),
-  })).filter((b) => b.rows.length > 0);
+  ].map((b) => narrowed(b, verdict)).filter((b) => b.rows.length > 0);
+}
+
+/** @type {(block: Block, verdict?: string) => Block} */
+function narrowed({ title, rows, columns }, verdict) {
+  const matching = matcherOf(columns, verdict);
+  const kept = [];
+  /** @type {boolean[]} by the index of a column */
+  const isUsed = [];
+  for (const row of rows) {
+    const found = matching(row);
+    if (found.length > 0) kept.push(row);
+    for (const column of found) isUsed[column.index] = true;
+  }
+  return { title, rows: kept, columns: columns.filter((c) => isUsed[c.index]) };
 }

@@ -1,7 +1,7 @@
 // A folder without an agent: its table, and the same connections as a map.
 import { useLayoutEffect, useMemo } from "./lib/hooks.js";
 import { call, count, fullName, html, link, sleep } from "./common.js";
-import { blocksOf, edgesOf, endOf, linesOf, matches, meanings, outcomeOf } from "./cells.js";
+import { blocksOf, edgesOf, endOf, linesOf, matcherOf, matches, meanings, outcomeOf } from "./cells.js";
 import { edgeName } from "./graph.js";
 import { Levels } from "./levels.js";
 import { edgeLink } from "./links.js";
@@ -116,8 +116,9 @@ function Matrix({ block, number, now }) {
 function allEdges(blocks, verdict) {
   const edges = [];
   for (const { rows, columns } of blocks) {
+    const matching = matcherOf(columns, verdict);
     for (const row of rows) {
-      for (const column of columns) if (matches(row.cells[column.index], verdict)) edges.push(...edgesOf(row, column));
+      for (const column of matching(row)) edges.push(...edgesOf(row, column));
       if (edges.length > maxEdges) return;
     }
   }
@@ -134,7 +135,7 @@ export function CellPanel({ folder, flow }) {
   const row = rows.find((/** @type {Row} */ r) => r.name == from);
   const column = columns.find((/** @type {Column} */ c) => c.name == to);
   const key = `${flow} ${folder.stamp}`;
-  if (!row || !column) return html`<${Verdict} key=${key} uuid=${flow} />`;
+  if (!row || !column || !row.cells[column.index]) return html`<${Verdict} key=${key} uuid=${flow} />`;
 
   const edges = edgesOf(row, column);
   const groups = new Map([row.end, column.end].filter((end) => end.members).map((end) => [fullName(end), end.members]));
@@ -147,7 +148,7 @@ export function CellPanel({ folder, flow }) {
 
 /** @param {{folder: Folder, view: string, now: Record<string, string>}} props */
 export function FolderView({ folder, view, now }) {
-  const { summary, table, unread } = folder;
+  const { summary, table, leftOut, unread } = folder;
   /** @type {Block[]} */
   const blocks = useMemo(() => blocksOf(folder, now.namespace, now.verdict), [folder, now.namespace, now.verdict]);
   const edges = useMemo(() => (view == "map" ? allEdges(blocks, now.verdict) : []), [blocks, view]);
@@ -155,12 +156,14 @@ export function FolderView({ folder, view, now }) {
     document.querySelector(".matrix .chosen")?.scrollIntoView({ block: "nearest", inline: "nearest" });
   }, [now.flow, view]);
 
-  const empty = edges ? "The folder has no such connection." : "There are too many connections to draw. Choose a namespace or a verdict.";
+  const none = leftOut ? "No such connection is shown." : "The folder has no such connection.";
+  const empty = edges ? none : "There are too many connections to draw. Choose a namespace or a verdict.";
   const notes = [...(table.rows.some((r) => r.uncertain) ? [`? is ${doubt}`] : []), ...table.notes, ...table.groups.map((g) => `${g.name} stands for ${g.members.join(", ")}`)];
   return html`<main>
     <div class="bar">
       <${Menus} now=${now} namespaces=${table.rows.map((r) => endOf(r.name).namespace)} />
     </div>
+    ${leftOut && html`<p class="notice">${leftOut}</p>`}
     ${unread.length > 0 && html`<details class="notice unread">
       <summary>Parts of the input were not read, or are made up: ${count(unread.length, "note")}</summary><ul>${unread.map((text) => html`<li>${text}</li>`)}</ul>
     </details>`}

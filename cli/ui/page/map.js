@@ -27,7 +27,9 @@ export function MapView({ now }) {
     const recorded = data?.edges.map((e) => ({ ...e, kind: data.routine[e.flow], ...stateOf(e, data) })) ?? [];
     return applySwitches(withEffects(recorded, unapplied.data), now);
   }, [data, unapplied.data, now.hide, now.ports, namespace, now.workload]);
-  if (!data) return html`<${Pending} error=${error} />`;
+
+  // A large map comes with only one namespace, and says nothing about the next level.
+  if (!data || (data.only && data.only != namespace)) return html`<${Pending} error=${error} />`;
 
   const facts = { modes: data.modes, settled: results, open: open.error ? null : open.data?.workloads, hostNetwork: data.hostNetwork };
   const empty = "The history holds no such connection. New ones appear here.";
