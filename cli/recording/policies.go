@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"connectrpc.com/connect"
+
 	"github.com/weirnet/weir/api/flow/v1"
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/cli/kubeclient"
@@ -18,6 +20,7 @@ import (
 	"github.com/weirnet/weir/offline/simulate"
 	"github.com/weirnet/weir/offline/workspace"
 	"github.com/weirnet/weir/pkg/flow/transport"
+	"github.com/weirnet/weir/pkg/flow/wire"
 	"github.com/weirnet/weir/pkg/policy/allowall"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	policytypes "github.com/weirnet/weir/pkg/policy/types"
@@ -209,20 +212,23 @@ func (a Agents) agentPolicies(ctx context.Context) ([]k8s.Document, error) {
 	agent := transport.NewClient(a.Server)
 	defer agent.Close()
 
-	list, err := agent.ListPolicies(ctx, &flowv1.ListPoliciesRequest{})
+	list, err := agent.ListPolicies(ctx, &flowv1.ListPoliciesRequest{Detail: wire.AllPolicies})
+	if connect.CodeOf(err) == connect.CodeResourceExhausted { // the texts do not fit into one message
+		list, err = agent.ListPolicies(ctx, &flowv1.ListPoliciesRequest{})
+	}
 	if err != nil {
 		return nil, livecluster.WithFlowsAdvice(agent, err)
 	}
 
 	var all []k8s.Document
 	for _, p := range list.Policies {
-		detailed, err := agent.ListPolicies(ctx, &flowv1.ListPoliciesRequest{Detail: p.Id})
-		i := slices.IndexFunc(detailed.GetPolicies(), func(p *flowv1.Policy) bool { return p.Yaml != "" })
-		if i < 0 {
-			return nil, cmp.Or(err, fmt.Errorf("the agent has no text of the policy %s; see weir source list", p.Id))
+		if p.Yaml == "" { // as from an agent of 0.7.0
+			if p, err = policyWithText(ctx, agent, p.Id); err != nil {
+				return nil, err
+			}
 		}
 
-		documents, err := documentsOfPolicy(detailed.Policies[i])
+		documents, err := documentsOfPolicy(p)
 		if err != nil {
 			return nil, err
 		}
@@ -231,10 +237,18 @@ func (a Agents) agentPolicies(ctx context.Context) ([]k8s.Document, error) {
 	return all, nil
 }
 
+func policyWithText(ctx context.Context, agent *transport.Client, id string) (*flowv1.Policy, error) {
+	list, err := agent.ListPolicies(ctx, &flowv1.ListPoliciesRequest{Detail: id})
+	i := slices.IndexFunc(list.GetPolicies(), func(p *flowv1.Policy) bool { return p.Yaml != "" })
+	if i < 0 {
+		return nil, cmp.Or(err, fmt.Errorf("the agent has no text of the policy %s; see weir source list", id))
+	}
+	return list.Policies[i], nil
+}
+
 // documentsOfPolicy keeps the lines that the policy has in its file.
 func documentsOfPolicy(p *flowv1.Policy) ([]k8s.Document, error) {
-	linesBefore := strings.Repeat("\n", max(0, int(p.YamlLine)-1))
-	documents, err := k8s.Split([]byte(linesBefore+p.Yaml), cmp.Or(p.File, localAgent))
+	documents, err := k8s.Split([]byte(p.Yaml), cmp.Or(p.File, localAgent))
 	if err != nil {
 		return nil, err
 	}
@@ -243,6 +257,7 @@ func documentsOfPolicy(p *flowv1.Policy) ([]k8s.Document, error) {
 	for _, d := range documents {
 		d.DefaultNamespace = p.Namespace
 		if d.Kind == p.Kind && d.Name == p.Name {
+			d.MoveDown(max(0, int(p.YamlLine)-1))
 			own = append(own, d)
 		}
 	}

@@ -31,7 +31,11 @@ spec:
 // withOnePolicy is an agent that has editedPolicy.
 type withOnePolicy struct{ withoutPods }
 
-func (withOnePolicy) PolicyText(string) (string, int) { return editedPolicy, 1 }
+func (withOnePolicy) EachPolicyText(ids []string, take func(string, string, int)) {
+	for _, id := range ids {
+		take(id, editedPolicy, 1)
+	}
+}
 
 func (withOnePolicy) Policies() []*policytypes.Policy {
 	return []*policytypes.Policy{{Resource: policytypes.Resource{Kind: "NetworkPolicy", Namespace: "t", Name: "db"}}}

@@ -99,10 +99,10 @@ func serveWith(t *testing.T, ns lab.Netns, flows []flow.Flow, services func(*ser
 
 type withoutPods struct{ server.Agent }
 
-func (withoutPods) Status(context.Context) gen.Status { return gen.Status{Verdict: "ok"} }
-func (withoutPods) PolicyText(string) (string, int)   { return "", 0 }
-func (withoutPods) Policies() []*policytypes.Policy   { return nil }
-func (withoutPods) Endpoints() []*endpoint.Row        { return nil }
+func (withoutPods) Status(context.Context) gen.Status                  { return gen.Status{Verdict: "ok"} }
+func (withoutPods) EachPolicyText([]string, func(string, string, int)) {}
+func (withoutPods) Policies() []*policytypes.Policy                    { return nil }
+func (withoutPods) Endpoints() []*endpoint.Row                         { return nil }
 func (withoutPods) Explain(why.Question) (target.Result, error) {
 	return target.Result{}, errors.New("the pod is gone")
 }

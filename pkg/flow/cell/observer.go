@@ -90,8 +90,11 @@ type agent struct {
 	m modules
 }
 
-func (a agent) Endpoints() []*endpoint.Row         { return a.m.Endpoints.Rows() }
-func (a agent) PolicyText(id string) (string, int) { return a.m.Source.PolicyText(id) }
+func (a agent) Endpoints() []*endpoint.Row { return a.m.Endpoints.Rows() }
+
+func (a agent) EachPolicyText(ids []string, take func(id, text string, line int)) {
+	a.m.Source.EachPolicyText(ids, take)
+}
 
 func (a agent) Status(ctx context.Context) gen.Status {
 	state := func() api.State {

@@ -88,7 +88,11 @@ func (a fakeAgent) Nodes() ([]*workload.Node, <-chan struct{}) {
 	return list, changed
 }
 
-func (fakeAgent) PolicyText(string) (string, int) { return "kind: x\n", guard.Line }
+func (fakeAgent) EachPolicyText(ids []string, take func(string, string, int)) {
+	for _, id := range ids {
+		take(id, "kind: x\n", guard.Line)
+	}
+}
 func (fakeAgent) Policies() []*policytypes.Policy {
 	return []*policytypes.Policy{{Resource: guard, Rules: []policytypes.Rule{{Ref: *denyRule}}}}
 }

@@ -31,8 +31,8 @@ type Agent interface {
 	Endpoints() []*endpoint.Row
 	Stations(endpointID uint16) []gen.Station
 	Policies() []*policytypes.Policy
-	// PolicyText returns the YAML of a policy in force and the number of its first line, or 0.
-	PolicyText(id string) (text string, line int)
+	// EachPolicyText gives the YAML of some policies in force, and the number of its first line, or 0.
+	EachPolicyText(ids []string, take func(id, text string, line int))
 	Explain(why.Question) (target.Result, error)
 }
 

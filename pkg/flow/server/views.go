@@ -3,6 +3,8 @@ package server
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"connectrpc.com/connect"
@@ -41,10 +43,13 @@ func (s *Server) GetMap(ctx context.Context, r *flowv1.GetMapRequest) (*flowv1.G
 
 // ListPolicies returns the policies in force, sorted by id.
 func (s *Server) ListPolicies(_ context.Context, r *flowv1.ListPoliciesRequest) (*flowv1.ListPoliciesResponse, error) {
-	var list []*flowv1.Policy
+	var list, detailed []*flowv1.Policy
 	rows := s.Agent.Endpoints()
 	for _, p := range s.Agent.Policies() {
-		m := s.policy(p.Resource, p.Resource.ID() == r.Detail)
+		m := policyOf(p.Resource)
+		if r.Detail == m.Id || r.Detail == wire.AllPolicies {
+			detailed = append(detailed, m)
+		}
 		for _, row := range rows {
 			if p.Subject.Matches(row.Labels) {
 				m.Pods = append(m.Pods, s.nameOf(row))
@@ -58,18 +63,40 @@ func (s *Server) ListPolicies(_ context.Context, r *flowv1.ListPoliciesRequest) 
 		}
 		list = append(list, m)
 	}
+	s.addTexts(detailed...)
 	return &flowv1.ListPoliciesResponse{Policies: wire.JoinPolicies(list)}, nil
 }
 
+func policyOf(r policytypes.Resource) *flowv1.Policy {
+	return &flowv1.Policy{Id: r.ID(), Kind: r.Kind, Namespace: r.Namespace, Name: r.Name, File: wire.Printable(r.File), Line: uint32(r.Line)}
+}
+
 func (s *Server) policy(r policytypes.Resource, withText bool) *flowv1.Policy {
-	m := &flowv1.Policy{Id: r.ID(), Kind: r.Kind, Namespace: r.Namespace, Name: r.Name, File: wire.Printable(r.File), Line: uint32(r.Line)}
+	m := policyOf(r)
 	if withText {
-		text, line := s.Agent.PolicyText(r.ID())
-		if m.Yaml = strings.ToValidUTF8(text, "?"); line == r.Line {
-			m.YamlLine = uint32(line)
-		}
+		s.addTexts(m)
 	}
 	return m
+}
+
+// addTexts fills in the YAML. Of several messages for one policy, the first gets it.
+func (s *Server) addTexts(policies ...*flowv1.Policy) {
+	if len(policies) == 0 {
+		return // the agent would wait for a scan of its files
+	}
+
+	byID := map[string]*flowv1.Policy{}
+	for _, m := range slices.Backward(policies) {
+		byID[m.Id] = m
+	}
+
+	s.Agent.EachPolicyText(slices.Collect(maps.Keys(byID)), func(id, text string, line int) {
+		m := byID[id]
+		m.Yaml = strings.ToValidUTF8(text, "?")
+		if uint32(line) == m.Line {
+			m.YamlLine = m.Line
+		}
+	})
 }
 
 func (s *Server) nameOf(row *endpoint.Row) string {

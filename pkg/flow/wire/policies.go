@@ -7,6 +7,9 @@ import (
 	"github.com/weirnet/weir/api/flow/v1"
 )
 
+// AllPolicies is the Detail of a ListPoliciesRequest that asks for every text. An agent of 0.7.0 sends none.
+const AllPolicies = "*"
+
 // JoinPolicies joins the entries of one policy object, which come from its several specs or
 // from several nodes. The result is sorted by id. The entries are changed.
 func JoinPolicies(list []*flowv1.Policy) (out []*flowv1.Policy) {

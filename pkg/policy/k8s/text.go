@@ -15,3 +15,17 @@ func (d Document) Text() ([]byte, error) {
 	}
 	return out, nil
 }
+
+// MoveDown gives the document the lines that it would have with some more before it. Its copies share the fields' lines.
+func (d *Document) MoveDown(lines int) {
+	var move func(n *yaml.Node)
+	move = func(n *yaml.Node) {
+		n.Line += lines
+		for _, child := range n.Content {
+			move(child)
+		}
+	}
+
+	d.Line += lines
+	move(d.node)
+}

@@ -48,7 +48,7 @@ func TestChangesOfTheAPIServerApplyOnAFullDiskButThoseOfFilesWait(t *testing.T) 
 	have(t, "the disk is full", repo, "first")
 	well(t, "the disk is full", s)
 	require.Empty(t, refusedPods(s))
-	text, _ := s.PolicyText("NetworkPolicy/x/first")
+	text, _ := policyText(s, "NetworkPolicy/x/first")
 	require.Contains(t, text, "name: first")
 
 	put(t, dir, "file.yaml", policyOf("file"))
