@@ -43,8 +43,26 @@ type line struct {
 	Ends [2]int    `json:"ends,omitzero"` // of Row, counted from 1
 }
 
-// IsFile reports whether a text begins like an unpacked history.
-func IsFile(beginning []byte) bool { return bytes.HasPrefix(beginning, []byte(`{"weirHistory"`)) }
+// IsFile reports whether a text begins like an unpacked history. A tool such as jq may have sorted the members of the header.
+func IsFile(beginning []byte) bool {
+	in := jsontext.NewDecoder(bytes.NewReader(beginning), jsontext.AllowInvalidUTF8(true))
+	if first, err := in.ReadToken(); err != nil || first.Kind() != '{' {
+		return false
+	}
+
+	for in.PeekKind() == '"' {
+		token, _ := in.ReadToken() // the next call fails too
+		name := token.String()
+		if name == "weirHistory" {
+			return true
+		}
+		if err := in.SkipValue(); err != nil {
+			// Only these can be longer than the beginning.
+			return errors.Is(err, io.ErrUnexpectedEOF) && (name == "notes" || name == "position")
+		}
+	}
+	return false
+}
 
 // Write writes the record unpacked.
 func (r *Record) Write(to io.Writer) error {
@@ -127,6 +145,8 @@ func read(to receiver, from io.Reader) (*Record, error) {
 		return nil, ErrNewer
 	case lines.Err() != nil && !errors.Is(lines.Err(), bufio.ErrTooLong):
 		return nil, lines.Err()
+	case string(bytes.TrimSpace(lines.Bytes())) == "{":
+		return nil, errors.New("each object of a history must be on one line, as jq -c prints it")
 	case err != nil || h.Version != Version:
 		return nil, errors.New("the first line is not the header of a history")
 	case h.Rows > MaxRows:

@@ -104,3 +104,20 @@ func FuzzRead(f *testing.F) {
 		require.Len(t, again.Rows(), len(r.Rows()))
 	})
 }
+
+func TestAHistoryIsRecognisedWithSortedKeys(t *testing.T) {
+	const sorted = `{"notes":["a"],"rows":0,"until":"2026-01-01T00:00:00Z","weirHistory":1}`
+	require.True(t, IsFile([]byte(sorted)))
+	_, err := Read(strings.NewReader(sorted))
+	require.NoError(t, err)
+	require.True(t, IsFile([]byte(`{"notes":["longer than the beginn`)))
+
+	const indented = "{\n  \"rows\": 0,\n  \"weirHistory\": 1\n}\n"
+	require.True(t, IsFile([]byte(indented)))
+	_, err = Read(strings.NewReader(indented))
+	require.ErrorContains(t, err, "jq -c")
+
+	for _, other := range []string{"", "[]", `{"flow":{"weirHistory":1}}`, `{"type":"weirHistory"}`, `{"flow":{"time":"20`, `{"rows":1,"unt`} {
+		require.False(t, IsFile([]byte(other)), other)
+	}
+}
