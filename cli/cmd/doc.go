@@ -5,7 +5,7 @@
 // Each command asks the agent (pkg/api/client), reads a pinned map ("weir bpf") or
 // drives a lab (cli/lab), and prints a table for people or JSON for programs.
 //
-// If the standard error is a terminal, the commands of "weir policy" show a progress line there after two seconds.
+// If the standard error is a terminal, the commands that may take long show a progress line there after two seconds.
 //
 // # Neighbours
 //

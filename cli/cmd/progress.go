@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -26,11 +27,10 @@ type progress struct {
 	midLine        bool // the last output did not end its line
 }
 
-// showProgress starts the line for the commands of "weir policy", if the standard error
-// is a terminal.
+// showProgress starts the line if the standard error is a terminal, and the command's time grows with its input.
 func (a *app) showProgress(c *cobra.Command) {
 	f, ok := a.errOut.(*os.File)
-	if !ok || !term.IsTerminal(int(f.Fd())) || os.Getenv("TERM") == "dumb" || !c.HasParent() || c.Parent().Name() != "policy" {
+	if !ok || !term.IsTerminal(int(f.Fd())) || os.Getenv("TERM") == "dumb" || !mayTakeLong(c) {
 		return
 	}
 	p := &a.progress
@@ -43,6 +43,14 @@ func (a *app) showProgress(c *cobra.Command) {
 			time.Sleep(patience / 8)
 		}
 	}()
+}
+
+// mayTakeLong leaves out the commands that follow events or hand the terminal on, because their silence is no work.
+func mayTakeLong(c *cobra.Command) bool {
+	for c.HasParent() && c.Parent().HasParent() {
+		c = c.Parent()
+	}
+	return slices.Contains([]string{"policy", "check", "flows", "ui"}, c.Name())
 }
 
 func (p *progress) start(terminal io.Writer, command string, now time.Time) {

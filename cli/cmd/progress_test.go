@@ -31,3 +31,12 @@ func TestTheProgressLineAppearsAfterTwoSecondsAndYieldsToOutput(t *testing.T) {
 	require.False(t, p.draw(start.Add(2*time.Hour)))
 	require.Equal(t, "\n\rweir: reading (1h0m0s)\r"+strings.Repeat(" ", 22)+"\r", screen.String())
 }
+
+func TestCommandsThatFollowEventsHaveNoProgressLine(t *testing.T) {
+	root := Root()
+	for line, want := range map[string]bool{"policy test": true, "check enforcement": true, "ui": true, "observe": false, "lab exec": false} {
+		c, _, err := root.Find(strings.Fields(line))
+		require.NoError(t, err)
+		require.Equal(t, want, mayTakeLong(c), line)
+	}
+}

@@ -87,6 +87,7 @@ func (a *app) servePage(ctx context.Context, page *ui.Page, o uiOptions) error {
 	page.Secret = rand.Text()
 	s := &http.Server{Handler: page.Handler(), ReadHeaderTimeout: time.Minute}
 	defer context.AfterFunc(ctx, func() { s.Close() })()
+	a.progress.stop()
 	fmt.Fprintf(a.out, "open http://%s/%s/%s in a browser; end with Ctrl-C\n", l.Addr(), page.Secret, o.fragment)
 	if err := s.Serve(l); ctx.Err() == nil {
 		return err
