@@ -65,7 +65,7 @@ WITHOUT_KUBE := box cases compat conntrack dataplane differential docs drift hub
 PORTABLE := ./offline/... ./cli/{checks,kubeclient,sysdump,ui} ./test/arch
 PORTABLE += ./pkg/{labels,identity,types,flow,history,proxy/fqdn,service/loadbalancer,util/atomicfile}
 PORTABLE += ./pkg/policy/{.,api,explain,k8s,l7,oracle,repository,types,whytext} ./pkg/source/{filesource,ingest,lastgood,manifest,objects}
-UNIT_PACKAGES = $(if $(filter linux,$(shell $(GO) env GOOS)),$$($(GO) list ./... | grep -v /weir/test/) ./test/arch ./test/box ./test/cases ./test/projects ./test/run,$(PORTABLE))
+UNIT_PACKAGES = $(if $(filter linux,$(shell $(GO) env GOOS)),$$($(GO) list ./... | grep -v /weir/test/) ./test/arch ./test/bench/commands ./test/box ./test/cases ./test/projects ./test/run,$(PORTABLE))
 
 .PHONY: help deps debs build cross demo lab test soak bench image kube test-kube test-chained test-encryption conformance conformance-mcs day lint generate
 .PHONY: package go fresh race kernels machines small-machines
@@ -227,6 +227,7 @@ fuzz: # run each fuzz target of the packages FUZZ (default: HTTP, DNS, TLS and i
 bench: deps build # measure Weir against the bare redirect in one run (root)
 	@test/kube/programs.sh bench
 	@$(GO) run ./test/bench
+	@$(GO) run ./test/bench/commands
 	@$(GO) test -p 1 -run "^$$" -bench "DecodeAndFilter|Replay" ./pkg/flow/ring ./cli/cmd
 	@$(GO) test -run "^$$" -bench . -benchtime 5x ./pkg/history/recorder
 	@PATH=$$PATH:$(L7_SERVERS) $(GO) test -run "^$$" -bench "Proxy|Peers" -benchtime 1x ./test/l7

@@ -14,7 +14,7 @@ import (
 const modulePrefix = "github.com/weirnet/weir/"
 
 // quickSubjects are the folders below test/ that "make test" runs. Its lab is in test/box.
-var quickSubjects = []string{"test/arch", "test/box", "test/cases", "test/projects"}
+var quickSubjects = []string{"test/arch", "test/bench/commands", "test/box", "test/cases", "test/projects"}
 
 // endToEndCalls lead to the programs of bin/, of former releases and of Kubernetes.
 var endToEndCalls = []string{"box.*", "apiserver.*"}
