@@ -2,6 +2,7 @@ package load
 
 import (
 	"fmt"
+	"net/http"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -13,6 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/client-go/tools/clientcmd"
 
+	"github.com/weirnet/weir/pkg/k8s"
+	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
+	"github.com/weirnet/weir/pkg/util/wait"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
@@ -35,7 +39,7 @@ func BenchmarkChanges(b *testing.B) {
 				b.Run("kube-proxy", c.measureKubeProxy)
 			}
 			if pods == 20_000 {
-				b.Run("churn", func(b *testing.B) { c.startNode(b, "").measureChurn(b, 5*time.Minute) })
+				b.Run("churn", func(b *testing.B) { c.startNode(b, "").measureChurn(b, podChange, 5*time.Minute) })
 			}
 		})
 	}
@@ -45,6 +49,7 @@ func BenchmarkChanges(b *testing.B) {
 func BenchmarkSizing(b *testing.B) {
 	c := startCluster(b)
 	box.CreateCRDs(b, c.api, "*")
+	c.keepRenewing(b)
 	for _, pods := range []int{500, 5000, 20_000, 150_000} {
 		b.Run(fmt.Sprint("pods=", pods), func(b *testing.B) {
 			c.grow(b, pods, true)
@@ -74,6 +79,23 @@ func BenchmarkRestart(b *testing.B) {
 	}
 }
 
+// keepRenewing stands in for the operator, whose renewals let an agent watch only the Pods of its node.
+func (c *cluster) keepRenewing(b *testing.B) {
+	spec := func() string {
+		return fmt.Sprintf("spec: {node: '', publisher: {renewed: %q}}", time.Now().UTC().Format(time.RFC3339))
+	}
+	c.must(b, http.MethodPost, ownSlices, fmt.Sprintf("{apiVersion: weir.net/v1alpha1, kind: WeirEndpointSlice, metadata: {name: %s}, %s}", v1alpha1.PublisherSlice, spec()))
+
+	var renewer sync.WaitGroup
+	b.Cleanup(renewer.Wait)
+	ctx := b.Context()
+	renewer.Go(func() {
+		for wait.Sleep(ctx, k8s.RenewEvery) {
+			assert.NoError(b, c.do(http.MethodPatch, ownSlices+"/"+v1alpha1.PublisherSlice, spec()))
+		}
+	})
+}
+
 // withoutCompression returns a kubeconfig whose answers are not compressed. Made-up objects would shrink far more than real ones.
 func (c *cluster) withoutCompression(b *testing.B) string {
 	config, err := clientcmd.LoadFromFile(c.api.Admin)
@@ -94,7 +116,7 @@ func (c *cluster) measureSize(b *testing.B) {
 	b.ReportMetric(float64(n.received.Load())/1e6, "read-MB")
 	time.Sleep(25 * time.Second) // the agent returns unused memory
 	b.ReportMetric(float64(procField(b, n.Record.AgentPID, "status", "VmRSS:", 0))/1024, "idle-rss-MiB")
-	n.measureChurn(b, 30*time.Second)
+	n.measureChurn(b, entryChange, 30*time.Second)
 	status, err := n.Agent.Status(b.Context())
 	require.NoError(b, err)
 	b.Log(status.Components)
@@ -192,12 +214,12 @@ func (c *cluster) measureKubeProxy(b *testing.B) {
 }
 
 // measureChurn makes 100 changes a second. A backlog would show in the time that one more needs.
-func (n *node) measureChurn(b *testing.B, length time.Duration) {
+func (n *node) measureChurn(b *testing.B, ofPod change, length time.Duration) {
 	pid := n.Record.AgentPID
 	n.allowAll()
 	awaitIdle(b, pid)
 	before, begun := cpuTime(b, pid), time.Now()
-	stop := n.cluster.keepChanging(b, 100, slices.Concat(slices.Repeat([]change{podChange, podChange, sliceChange}, 6), []change{nodeChange, policyChange})...)
+	stop := n.cluster.keepChanging(b, 100, slices.Concat(slices.Repeat([]change{ofPod, ofPod, sliceChange}, 6), []change{nodeChange, policyChange})...)
 	const parts, probes = 5, 15
 	for part := range parts {
 		b.ReportMetric(medianOf(probes, length/parts/probes, n.changeBackend), fmt.Sprint("backend-ms-part", part+1))

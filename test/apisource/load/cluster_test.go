@@ -2,6 +2,7 @@ package load
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net"
 	"net/http"
@@ -16,12 +17,14 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
+	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
 	"github.com/weirnet/weir/pkg/testutils"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
 const (
 	nodes       = "/api/v1/nodes"
+	ownSlices   = "/apis/weir.net/v1alpha1/weirendpointslices"
 	localSlice  = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/server"
 	localPolicy = "/apis/networking.k8s.io/v1/namespaces/default/networkpolicies/server"
 	localPods   = 30 // beside client and server
@@ -147,6 +150,20 @@ var (
 		app, away := c.target("pod", n)
 		label := map[bool]int{true: app ^ 1, false: app}[away]
 		return c.do(http.MethodPatch, "/api/v1/namespaces/"+namespaceOf(app)+"/pods/"+podName(app*podsOfApp), fmt.Sprintf("metadata: {labels: {app: app-%d}}", label))
+	}}
+	entryChange = change{"entry", func(c *cluster, n int) error { // a node publishes other labels for its first pod
+		node := n % (c.pods / podsOfNode)
+		first := node * podsOfNode
+		entries := make([]v1alpha1.Endpoint, v1alpha1.SliceSize)
+		for k := range entries {
+			entries[k] = entryOf(first+k, (first+k)/podsOfApp)
+		}
+		if c.count(fmt.Sprint("entry", node))%2 == 0 {
+			entries[0] = entryOf(first, (first/podsOfApp)^1)
+		}
+
+		text, _ := json.Marshal(entries)
+		return c.do(http.MethodPatch, fmt.Sprintf("%s/node-%d-0", ownSlices, node), fmt.Sprintf(`{"spec": {"endpoints": %s}}`, text))
 	}}
 	sliceChange = change{"slice", func(c *cluster, n int) error {
 		app, away := c.target("slice", n)

@@ -7,9 +7,11 @@ import (
 	"strings"
 
 	"github.com/weirnet/weir/pkg/identity"
+	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/sharing/store"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // The shape of a cluster. Pod i belongs to app i/podsOfApp and runs on node i/podsOfNode.
@@ -126,6 +128,24 @@ func ownObject(kind, name string, spec any) string {
 	return fmt.Sprintf(`{"apiVersion":"weir.net/v1alpha1","kind":%q,"metadata":{"name":%q,"uid":%[2]q},"spec":%s}`, kind, name, text)
 }
 
+// entryOf returns what the agent of its node publishes about a pod, while that has the labels of an app.
+func entryOf(i, labelledAs int) v1alpha1.Endpoint {
+	app := i / podsOfApp
+	return v1alpha1.Endpoint{
+		Addresses: []string{podAddress(i).String()},
+		Identity:  numberOf(labelledAs),
+		Set:       store.SetName(labelSet(labelledAs)),
+		Pod:       namespaceOf(app) + "/" + podName(i),
+		UID:       uidOf(i),
+		Ports:     []v1alpha1.Port{{Name: "http", Proto: "TCP", Port: 8080}},
+		Description: k8s.Describe(&workload.Pod{
+			Workload:       fmt.Sprint("Deployment/app-", app),
+			Labels:         workload.LabelsOf(podLabels(labelledAs)),
+			ServiceAccount: "default",
+		}),
+	}
+}
+
 // publishedObjects returns, by their keys in etcd, what the agent of a node writes to the store crd.
 func publishedObjects(node int) map[string]string {
 	out, spec := map[string]string{}, v1alpha1.SliceSpec{Node: fmt.Sprint("node-", node)}
@@ -138,8 +158,7 @@ func publishedObjects(node int) map[string]string {
 		out["weir.net/weiridentities/"+name] = ownObject("WeirIdentity", name, v1alpha1.IdentitySpec{Number: numberOf(app), Labels: set.Strings()})
 		claim := v1alpha1.NumberClaim(numberOf(app))
 		out["weir.net/weirclaims/"+claim] = ownObject("WeirClaim", claim, v1alpha1.ClaimSpec{Holder: name})
-		spec.Endpoints = append(spec.Endpoints, v1alpha1.Endpoint{Addresses: []string{podAddress(i).String()}, Identity: numberOf(app), Set: store.SetName(set),
-			Pod: namespaceOf(app) + "/" + podName(i), UID: uidOf(i), Ports: []v1alpha1.Port{{Name: "http", Proto: "TCP", Port: 8080}}})
+		spec.Endpoints = append(spec.Endpoints, entryOf(i, app))
 		if len(spec.Endpoints) == v1alpha1.SliceSize || k == podsOfNode-1 {
 			name := fmt.Sprint(spec.Node, "-", k/v1alpha1.SliceSize)
 			out["weir.net/weirendpointslices/"+name], spec.Endpoints = ownObject("WeirEndpointSlice", name, spec), nil
