@@ -15,6 +15,7 @@ import (
 	"github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/pkg/util/wait"
 	"github.com/weirnet/weir/pkg/workload"
+	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
 func resourceOf(k store.Key) string { return k.Node + "/" + k.Address.String() }
@@ -221,7 +222,8 @@ func (s *Sharing) pod(resource string) *workload.Pod {
 	} else if r.ofPeer() { // a namesake is another pod
 		p.Name += "@" + mesh.PeerOf(p.Node)
 	}
-	if object, _, ok := s.cfg.Tables.Pod(s.cfg.Tables.DB.ReadTxn(), p.Namespace, p.Name); ok {
+	// Tables.Pod would leave a channel in the row of each pod of the cluster.
+	if object, _, ok := s.cfg.Tables.Pods.Get(s.cfg.Tables.DB.ReadTxn(), tables.PodByKey.Query(p.Key())); ok {
 		p.Workload, p.Labels = object.Workload, object.Labels
 	}
 	for _, port := range r.ports.all() {
