@@ -2,7 +2,7 @@
 //
 // A cluster has 100 pods on each Node, and a Service, an EndpointSlice and a NetworkPolicy for every
 // ten. Only one Node has an agent. The tests interrupt its watches and fill its disk; the benchmarks
-// time single changes beside the last release and kube-proxy.
+// time single changes beside the last release and kube-proxy, and measure the operator.
 //
 // # Neighbours
 //
