@@ -59,10 +59,17 @@ func (p agentPod) isReady() bool {
 }
 
 // reducePod keeps only the pod's age, its node, and what says whether it is ready.
-func reducePod(p *agentPod) agentPod {
-	p.ObjectMeta = metav1.ObjectMeta{CreationTimestamp: p.CreationTimestamp, DeletionTimestamp: p.DeletionTimestamp}
+func reducePod(from *agentPod) agentPod {
+	p := *from
+	p.ObjectMeta = metav1.ObjectMeta{
+		CreationTimestamp: from.CreationTimestamp,
+	}
+	if from.DeletionTimestamp != nil {
+		p.DeletionTimestamp = &metav1.Time{} // only its presence counts
+	}
+
 	p.Status.Conditions = slices.Clone(slices.DeleteFunc(p.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type != corev1.PodReady }))
-	return *p
+	return p
 }
 
 // Controller adds and removes the startup taints.
