@@ -212,11 +212,11 @@ spec:
               publisher:
                 description: Publisher counts only in the slice named pods.
                 properties:
-                  renewed:
-                    description: Renewed is when the operator last found all Pods
-                      of the cluster in the slices.
-                    format: date-time
-                    type: string
+                  renewal:
+                    description: Renewal grows each time that the operator finds all
+                      Pods of the cluster in the slices.
+                    format: int64
+                    type: integer
                 type: object
             required:
             - node

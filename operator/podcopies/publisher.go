@@ -84,18 +84,10 @@ func (p *Publisher) sliceChanged(before, after *slice) {
 		delete(p.own, s.Name)
 	default:
 		p.own[s.Name] = after
-		if s.Name == v1alpha1.PublisherSlice && renewed(s) != nil {
+		if s.Renewal() != 0 {
 			p.renewAt = p.now().Add(k8s.RenewEvery)
 		}
 	}
-}
-
-// renewed returns nil if the slice is nil, or was never renewed.
-func renewed(s *slice) *metav1.Time {
-	if s == nil || s.Spec.Publisher == nil {
-		return nil
-	}
-	return s.Spec.Publisher.Renewed
 }
 
 // Sync makes one pass. It writes nothing unless both caches follow the server.
@@ -128,7 +120,7 @@ func (p *Publisher) publish(ctx context.Context) error {
 	now, head := p.now(), p.own[v1alpha1.PublisherSlice]
 	if p.lastDescribed.IsZero() { // no gap is older than this term, so none is due yet
 		p.renewAt = now.Add(longestPatience)
-		p.isCopying = renewed(head) != nil
+		p.isCopying = head.Renewal() != 0
 	}
 	if p.lastDescribed.IsZero() || len(p.describedOn) > 0 {
 		p.lastDescribed = now
@@ -141,7 +133,7 @@ func (p *Publisher) publish(ctx context.Context) error {
 	case head == nil && !hasPods: // the nodes have their pods from directories
 		return nil
 	case head == nil || head.Spec.Publisher == nil:
-		return p.writePublisher(ctx, head, nil)
+		return p.writePublisher(ctx, head, 0)
 	case !p.isCopying:
 		return p.deleteCopies(ctx, head)
 	}
@@ -150,14 +142,14 @@ func (p *Publisher) publish(ctx context.Context) error {
 	if err != nil || !isComplete || !mustRenew {
 		return err
 	}
-	return p.writePublisher(ctx, head, &metav1.Time{Time: now})
+	return p.writePublisher(ctx, head, head.Renewal()+1)
 }
 
 // writePublisher writes the slice with the Publisher. head is that of the cache, or nil. So the write fails
 // until the cache has seen the last one.
-func (p *Publisher) writePublisher(ctx context.Context, head *slice, renewed *metav1.Time) error {
+func (p *Publisher) writePublisher(ctx context.Context, head *slice, renewal int64) error {
 	next := *cmp.Or(head, &slice{ObjectMeta: metav1.ObjectMeta{Name: v1alpha1.PublisherSlice}})
-	next.Spec.Publisher = &v1alpha1.Publisher{Renewed: renewed}
+	next.Spec.Publisher = &v1alpha1.Publisher{Renewal: renewal}
 	written, err := p.write(ctx, next)
 	if err == nil && written.Spec.Publisher == nil {
 		return errPruned
@@ -175,8 +167,8 @@ func (p *Publisher) write(ctx context.Context, s slice) (slice, error) {
 // deleteCopies deletes their slices instead of emptying them. An agent that still needs the copies then keeps
 // them until it watches all Pods.
 func (p *Publisher) deleteCopies(ctx context.Context, head *slice) error {
-	if renewed(head) != nil {
-		return p.writePublisher(ctx, head, nil)
+	if head.Renewal() != 0 {
+		return p.writePublisher(ctx, head, 0)
 	}
 
 	p.mu.Lock()

@@ -42,7 +42,7 @@ func newCluster(t *testing.T) *cluster {
 	c.restart()
 	c.setEntries("n1", c.put(pod("first", "n1", "web")))
 	c.pass(longestPatience + time.Second)
-	require.NotNil(t, c.renewed())
+	require.NotZero(t, c.renewed())
 	return c
 }
 
@@ -138,7 +138,7 @@ func (c *cluster) setFormerEntry(p *workload.Pod) {
 	c.store(s.Name, s)
 }
 
-func (c *cluster) renewed() *metav1.Time { return renewed(c.stored[v1alpha1.PublisherSlice]) }
+func (c *cluster) renewed() int64 { return c.stored[v1alpha1.PublisherSlice].Renewal() }
 
 // copies returns the names and labels of all copies.
 func (c *cluster) copies() (out []string) {
@@ -272,14 +272,14 @@ func TestCopiesBeginAndEndWithTheAgentsThatNeedThem(t *testing.T) {
 	require.Equal(t, []string{"t/first app=web"}, c.copies())
 	c.pass(time.Minute)
 	require.Empty(t, c.copies())
-	require.Nil(t, c.renewed())
+	require.Zero(t, c.renewed())
 
 	c.setEntries("n2", c.put(pod("second", "n2", "db")))
 	c.pass(time.Minute)
-	require.Nil(t, c.renewed())
+	require.Zero(t, c.renewed())
 	c.setEntries("n1", c.cached["first"])
 	c.pass(time.Second)
-	require.NotNil(t, c.renewed())
+	require.NotZero(t, c.renewed())
 }
 
 func TestAnOlderCRDIsReported(t *testing.T) {

@@ -40,8 +40,9 @@ type Config struct {
 	EgressGateway bool // CiliumEgressGatewayPolicies are read
 
 	// PodsOf is the node whose Pods are the only ones to watch while the slices have the others. It needs
-	// Subscribe and Store.FeedPods. Empty: all Pods are watched.
-	PodsOf string
+	// StateDir, Subscribe and Store.FeedPods. Empty: all Pods are watched.
+	PodsOf   string
+	StateDir string
 }
 
 // Mirror holds the objects of an API server. It is safe for concurrent use.

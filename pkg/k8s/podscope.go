@@ -9,8 +9,6 @@ import (
 	"sync"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/k8s/v1alpha1"
 	table "github.com/weirnet/weir/pkg/source/kinds"
@@ -40,9 +38,10 @@ type podScope struct {
 	changed []string                   // ids whose objects the sink may lack
 	own     map[string]*objects.Object // of the narrow watch, by id; nil: the sink has those of all nodes
 
-	isListed    bool // foreign has had a list
-	lastRenewed *metav1.Time
-	renewedAt   time.Time // by this node's clock; zero: never
+	isListed         bool // foreign has had a list
+	isFirstListWhole bool // it has a renewal, and no pod has lost its entry since
+	lastRenewal      int64
+	renewedAt        time.Time // by this node's clock; zero: never
 
 	firstList *listedSlices // for the Store; nil: there is none
 }
@@ -95,12 +94,11 @@ func (s *podScope) begin(ctx context.Context) bool {
 		return false
 	}
 
-	resource := s.m.cfg.Client.Own().Slices
-	head, found, err := resource.find(ctx, v1alpha1.PublisherSlice)
-	if err != nil || !found || !isRecent(renewedOf(&head)) {
+	renewedAt, isRenewed := s.m.firstRenewal(ctx)
+	if !isRenewed {
 		return false
 	}
-	all, version, err := resource.list(ctx)
+	all, version, err := s.m.cfg.Client.Own().Slices.list(ctx)
 	if err != nil {
 		return false
 	}
@@ -111,6 +109,9 @@ func (s *podScope) begin(ctx context.Context) bool {
 		s.replace(all, nil)
 		s.firstList = &listedSlices{all, version}
 		time.AfterFunc(firstListLasts, func() { s.takeFirstList() })
+	}
+	if s.isFirstListWhole && renewedAt.After(s.renewedAt) {
+		s.renewedAt = renewedAt
 	}
 	return s.isRenewed()
 }
@@ -124,19 +125,6 @@ func (s *podScope) takeFirstList() (list *listedSlices) {
 	defer s.mu.Unlock()
 	list, s.firstList = s.firstList, nil
 	return list
-}
-
-func renewedOf(o *v1alpha1.WeirEndpointSlice) *metav1.Time {
-	if publisher := publisherOf(o); publisher != nil {
-		return publisher.Renewed
-	}
-	return nil
-}
-
-// isRecent compares the clocks of two machines, and so judges only the first renewal that an agent sees.
-// If they differ, the agent watches all Pods until the next one.
-func isRecent(renewed *metav1.Time) bool {
-	return renewed != nil && time.Since(renewed.Time).Abs() < renewalLasts
 }
 
 // isRenewed needs s.mu.
@@ -235,8 +223,13 @@ func (s *podScope) replace(all []v1alpha1.WeirEndpointSlice, doubted map[string]
 		if listed[o.Name] {
 			s.put(&o)
 		}
-		if o.Spec.PodsRemain && !s.isListed { // only a later renewal says that these pods have copies
-			s.renewedAt = time.Time{}
+
+		switch {
+		case s.isListed:
+		case o.Renewal() != 0:
+			s.isFirstListWhole = true
+		case o.Spec.PodsRemain: // only a later renewal says that these pods have copies
+			s.isFirstListWhole = false
 		}
 	}
 	s.isListed = true
@@ -260,17 +253,16 @@ func (s *podScope) takeEvent(o *v1alpha1.WeirEndpointSlice, deleted bool) {
 // put needs s.mu.
 func (s *podScope) put(o *v1alpha1.WeirEndpointSlice) {
 	s.foreign.put(o)
-	renewed := renewedOf(o)
-	if renewed == nil || renewed.Equal(s.lastRenewed) {
+	renewal := o.Renewal()
+	if renewal == 0 || renewal == s.lastRenewal {
 		return
 	}
 
-	if s.lastRenewed != nil {
+	if s.isListed { // the first list does not say how old its renewal is
 		s.renewedAt = time.Now()
-	} else if isRecent(renewed) {
-		s.renewedAt = time.Now().Add(-max(0, time.Since(renewed.Time)))
+		s.m.markRenewal()
 	}
-	s.lastRenewed = renewed
+	s.lastRenewal = renewal
 	s.foreign.ageOrphans()
 	wait.Signal(s.renewal)
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -74,19 +76,35 @@ func (f *fixture) slice(name string, spec v1alpha1.SliceSpec) v1alpha1.WeirEndpo
 	return v1alpha1.WeirEndpointSlice{ObjectMeta: metav1.ObjectMeta{Name: name, ResourceVersion: strconv.Itoa(f.version)}, Spec: spec}
 }
 
+// renewal returns a new one, which the former agent has seen some time ago.
 func (f *fixture) renewal(age time.Duration) v1alpha1.WeirEndpointSlice {
-	return f.slice(v1alpha1.PublisherSlice, v1alpha1.SliceSpec{Publisher: &v1alpha1.Publisher{Renewed: &metav1.Time{Time: time.Now().Add(-age)}}})
+	mark, seen := filepath.Join(f.cfg.DataDir, renewalMark), time.Now().Add(-age)
+	require.NoError(f.t, os.WriteFile(mark, nil, 0o600))
+	require.NoError(f.t, os.Chtimes(mark, seen, seen))
+
+	head := f.slice(v1alpha1.PublisherSlice, v1alpha1.SliceSpec{Publisher: &v1alpha1.Publisher{}})
+	head.Spec.Publisher.Renewal = int64(f.version)
+	return head
 }
 
-// startScoped starts a mirror with Config.PodsOf. The last of the slices must be the operator's first one.
-func (f *fixture) startScoped(all ...v1alpha1.WeirEndpointSlice) *podSink {
+// serveSlices sets the answer to a list. The last of the slices must be the operator's first one.
+func (f *fixture) serveSlices(all ...v1alpha1.WeirEndpointSlice) {
 	described := f.slice("n1-0", v1alpha1.SliceSpec{Node: "n1", Endpoints: []v1alpha1.Endpoint{describedEntry("described", "10.0.0.1", "")}})
 	items, err := json.Marshal(slices.Insert(all, 0, described))
 	require.NoError(f.t, err)
+
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	f.bodies[ownPath+"weirendpointslices"] = `{"metadata":{"resourceVersion":"100"},"items":` + string(items) + "}"
+}
+
+// startScoped starts a mirror with Config.PodsOf.
+func (f *fixture) startScoped(all ...v1alpha1.WeirEndpointSlice) *podSink {
+	f.serveSlices(all...)
 	f.names[pods] = []string{"watched"}
 
 	f.cfg.Warnings, f.cfg.PodsOf = health.New(), "own"
+	f.cfg.StateDir = f.cfg.DataDir
 	f.m = New(f.cfg)
 	sink := &podSink{}
 	f.m.Subscribe(sink)
@@ -120,10 +138,29 @@ func TestAnAgentStartsWithAllPodsUnlessARecentRenewalVouchesForTheSlices(t *test
 		}, fromServer},
 	} {
 		simulate(t, func(t *testing.T, f *fixture) {
-			require.Equal(t, c.want, f.startScoped(c.slices(f)...).String(), name)
+			sink := f.startScoped(c.slices(f)...)
+			pass(renewalPatience)
+			require.Equal(t, c.want, sink.String(), name)
 			require.True(t, f.synced(), name)
 		})
 	}
+}
+
+func TestOnlyAStartWithoutARecentMarkWaitsForTheNextRenewal(t *testing.T) {
+	simulate(t, func(t *testing.T, f *fixture) {
+		require.Equal(t, fromSlices, f.startScoped(f.renewal(RenewEvery)).String())
+	})
+
+	simulate(t, func(t *testing.T, f *fixture) {
+		sink := f.startScoped(f.renewal(time.Hour))
+		pass(RenewEvery / 2)
+		require.False(t, f.synced())
+
+		f.serveSlices(f.renewal(time.Hour))
+		pass(time.Second)
+		require.Equal(t, fromSlices, sink.String())
+		require.True(t, f.synced())
+	})
 }
 
 func TestAnAgentWatchesAllPodsWhileTheRenewalsStayAway(t *testing.T) {

@@ -1,7 +1,5 @@
 package v1alpha1
 
-import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 const (
 	// PublisherSlice is the name of the slice that has the Publisher. The operator's other slices
 	// are named like it, with a dot and a number. No slice of a node can have such a name.
@@ -51,9 +49,17 @@ type HostPort struct {
 
 // Publisher asks the nodes to describe their pods. Only a CRD that has the fields for that keeps it.
 type Publisher struct {
-	// Renewed is when the operator last found all Pods of the cluster in the slices.
-	Renewed *metav1.Time `json:"renewed,omitempty"`
+	// Renewal grows each time that the operator finds all Pods of the cluster in the slices.
+	Renewal int64 `json:"renewal,omitempty"`
 }
 
 // OfOperator reports whether the operator writes the slice.
 func (s *SliceSpec) OfOperator() bool { return s.Node == "" }
+
+// Renewal returns that of the slice's Publisher. It is 0 if the slice is nil, or was never renewed.
+func (s *WeirEndpointSlice) Renewal() int64 {
+	if s == nil || s.Name != PublisherSlice || !s.Spec.OfOperator() || s.Spec.Publisher == nil {
+		return 0
+	}
+	return s.Spec.Publisher.Renewal
+}

@@ -38,7 +38,7 @@ func (c Config) newMirror(warnings *health.Registry, log *slog.Logger) *k8s.Mirr
 	if c.Kubernetes == nil {
 		return nil
 	}
-	return k8s.New(k8s.Config{Client: c.Kubernetes, DataDir: c.DataDir, Warnings: warnings, Logger: log, Pools: c.Pool != "", Versions: c.Announce,
+	return k8s.New(k8s.Config{Client: c.Kubernetes, DataDir: c.DataDir, StateDir: c.StateDir, Warnings: warnings, Logger: log, Pools: c.Pool != "", Versions: c.Announce,
 		EgressGateway: c.EgressGateway, PodsOf: c.PodsOf})
 }
 

@@ -81,8 +81,10 @@ func BenchmarkRestart(b *testing.B) {
 
 // keepRenewing stands in for the operator, whose renewals let an agent watch only the Pods of its node.
 func (c *cluster) keepRenewing(b *testing.B) {
+	renewal := 0
 	spec := func() string {
-		return fmt.Sprintf("spec: {node: '', publisher: {renewed: %q}}", time.Now().UTC().Format(time.RFC3339))
+		renewal++
+		return fmt.Sprintf("spec: {node: '', publisher: {renewal: %d}}", renewal)
 	}
 	c.must(b, http.MethodPost, ownSlices, fmt.Sprintf("{apiVersion: weir.net/v1alpha1, kind: WeirEndpointSlice, metadata: {name: %s}, %s}", v1alpha1.PublisherSlice, spec()))
 
