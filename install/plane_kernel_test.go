@@ -29,7 +29,7 @@ const (
 
 // machines can run an agent. Each has one workload, and this much room beside it.
 var machines = map[string]string{
-	"just-enough": "pods: 4, cpu: 1160m, memory: 1376Mi",
+	"just-enough": "pods: 4, cpu: 1200m, memory: 1504Mi",
 	"no-slot":     "pods: 2, cpu: 4, memory: 4Gi",
 	"no-cpu":      "pods: 9, cpu: 1100m, memory: 4Gi",
 	"no-memory":   "pods: 9, cpu: 4, memory: 1200Mi",

@@ -25,7 +25,7 @@ const mebibyte = 1 << 20
 
 // needed is what the chart's defaults request for agent, proxy and operator. The operator counts on each node,
 // because it may be scheduled first, and take the agent's place.
-var needed = room{pods: 3, milliCPU: 160, memory: 352 * mebibyte}
+var needed = room{pods: 3, milliCPU: 200, memory: 480 * mebibyte}
 
 // checkRoom warns of the nodes on which the scheduler could evict pods for those of Weir, which are critical.
 // A missing right to list all Pods does not take the verdict away, because a full node never prevents the install.

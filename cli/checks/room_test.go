@@ -28,9 +28,9 @@ func TestTheRoomOfANodeIsCountedAsTheSchedulerDoes(t *testing.T) {
 	sidecar := "{restartPolicy: Always, " + cpu("300m") + "}"
 
 	for _, c := range []struct{ name, pods, want string }{
-		{"just enough of all", pod("containers: [{resources: {requests: {cpu: 840m, memory: 672Mi}}}]", "") + pod("", ""), ""},
-		{"too little of all", pod("containers: [{resources: {requests: {cpu: 841m, memory: 673Mi}}}]", "") + pod("", "") + pod("", ""),
-			"n1 (2 pod slots, 159m of CPU, 351Mi of memory)"},
+		{"just enough of all", pod("containers: [{resources: {requests: {cpu: 800m, memory: 544Mi}}}]", "") + pod("", ""), ""},
+		{"too little of all", pod("containers: [{resources: {requests: {cpu: 801m, memory: 545Mi}}}]", "") + pod("", "") + pod("", ""),
+			"n1 (2 pod slots, 199m of CPU, 479Mi of memory)"},
 		{"more in use than there is", strings.Repeat(pod(app, ""), 6), "n1 (0 pod slots, 0m of CPU)"},
 		{"ended pods hold nothing", pod(app, "") + pod(app, "phase: Succeeded") + pod(app, "phase: Failed"), ""},
 		{"pods without a node hold nothing", strings.Repeat("{spec: {"+app+"}},", 3), ""},
