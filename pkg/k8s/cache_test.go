@@ -160,7 +160,7 @@ func TestCatchUpNeedsNoListIfTheWatchPassesTheVersion(t *testing.T) {
 			time.AfterFunc(time.Second/2, func() {
 				f.mu.Lock()
 				defer f.mu.Unlock()
-				fmt.Fprint(f.watches[pods], eventText(pods, "BOOKMARK", `{"metadata":{"resourceVersion":"201"}}`))
+				_, _ = fmt.Fprint(f.watches[pods], eventText(pods, "BOOKMARK", `{"metadata":{"resourceVersion":"201"}}`))
 			})
 			require.NoError(t, c.CatchUp(t.Context()))
 		})

@@ -14,7 +14,7 @@ func TestNoWriteThatWasDueChangesTheStoredRecord(t *testing.T) {
 		for _, name := range []string{"b", "c"} { // the second one falls into the pause after a write
 			f.mu.Lock()
 			f.version++
-			fmt.Fprint(f.watches[policies], eventText(policies, "ADDED", f.object(name)))
+			_, _ = fmt.Fprint(f.watches[policies], eventText(policies, "ADDED", f.object(name)))
 			f.mu.Unlock()
 			pass(time.Millisecond)
 		}
