@@ -174,6 +174,7 @@ func (w firstWay) awaitCalls(since time.Time, patterns ...string) {
 }
 
 // checkStranger lets a new pod of the shop try every port of every workload, and the node port.
+// That is open to the world, but a pod counts as itself there too.
 func (w firstWay) checkStranger() {
 	args := []string{"connect,public,192.0.2.3:30080,600"}
 	for _, p := range w.pods("fieldSelector=status.phase=Running,spec.hostNetwork=false") {
@@ -189,5 +190,6 @@ func (w firstWay) checkStranger() {
   containers: [{name: main, image: "localhost/day:1", command: [app, "%s"], env: [{name: POD, value: stranger}, {name: RES, value: /res}],
   volumeMounts: [{name: res, mountPath: /res}]}], volumes: [{name: res, hostPath: {path: %s/res}}]}}`, strings.Join(args, `", "`), w.shared))
 	w.eventually(fmt.Sprintf(`[ "$(wc -l <%q/res/stranger.log)" = %d ]`, w.shared, len(args)))
-	assert.Equal(w.t, "public\n", w.must(fmt.Sprintf(`awk '$4 == "ok" { print $3 }' %q/res/stranger.log`, w.shared)))
+	assert.Empty(w.t, w.must(fmt.Sprintf(`awk '$4 == "ok" { print $3 }' %q/res/stranger.log`, w.shared)))
+	w.must(fmt.Sprintf(`awk '$3 == "public" && $4 == "FAIL" { found = 1 } END { exit !found }' %q/res/stranger.log`, w.shared))
 }
