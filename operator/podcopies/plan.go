@@ -61,16 +61,31 @@ func place(all []slice, wanted map[string]*v1alpha1.PodCopy) []slice {
 	}
 
 	maps.DeleteFunc(wanted, func(_ string, c *v1alpha1.PodCopy) bool { return c == nil })
-	fresh := slices.Sorted(maps.Keys(wanted))
-	for i, number := 0, 0; len(fresh) > 0; i++ {
-		for ; i == len(all); number++ {
-			if name := fmt.Sprintf("%s.%d", v1alpha1.PublisherSlice, number); !taken[name] {
-				all = append(all, slice{ObjectMeta: metav1.ObjectMeta{Name: name}})
-			}
+	var fresh []v1alpha1.PodCopy
+	for _, key := range slices.Sorted(maps.Keys(wanted)) {
+		fresh = append(fresh, *wanted[key])
+	}
+
+	// The present slices are filled first, because each further one is an object that all agents read.
+	for i := range all {
+		fresh = fill(&all[i], fresh)
+	}
+	for number := 0; len(fresh) > 0; number++ {
+		name := fmt.Sprintf("%s.%d", v1alpha1.PublisherSlice, number)
+		if taken[name] {
+			continue
 		}
-		for spec := &all[i].Spec; len(fresh) > 0 && len(spec.Pods) < v1alpha1.SliceSize; fresh = fresh[1:] {
-			spec.Pods = append(spec.Pods, *wanted[fresh[0]])
-		}
+		added := slice{ObjectMeta: metav1.ObjectMeta{Name: name}}
+		fresh = fill(&added, fresh)
+		all = append(all, added)
 	}
 	return all
+}
+
+// fill adds as many copies to a slice as fit, and returns the others.
+func fill(s *slice, copies []v1alpha1.PodCopy) []v1alpha1.PodCopy {
+	room := max(0, v1alpha1.SliceSize-len(s.Spec.Pods))
+	fitting := min(room, len(copies))
+	s.Spec.Pods = append(s.Spec.Pods, copies[:fitting]...)
+	return copies[fitting:]
 }
