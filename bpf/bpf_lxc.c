@@ -340,9 +340,8 @@ SEC("tc")
 int weir_to_tunnel(struct __sk_buff *skb)
 {
 	__u32 device = skb->cb[CB_TUNNEL];
-	int verdict = skb->protocol == bpf_htons(ETH_P_IP) ? send_past_device(skb, FAMILY_V4, device) : send_past_device(skb, FAMILY_V6, device);
 
-	return likely(verdict != TC_ACT_UNSPEC) ? verdict : bpf_redirect(device, 0);
+	return skb->protocol == bpf_htons(ETH_P_IP) ? send_through_tunnel(skb, FAMILY_V4, device) : send_through_tunnel(skb, FAMILY_V6, device);
 }
 #endif
 

@@ -30,7 +30,7 @@ func TestTheStackFitsTheOldestKernel(t *testing.T) {
 	for shape := range shapes {
 		check(shape, objectOf(t, shape))
 	}
-	others := []loader.Shape{loader.Forwarded, loader.Host, loader.NodePorts, loader.NodePortsL3, loader.Outside, loader.Overlay, loader.Router, loader.Sockets}
+	others := []loader.Shape{loader.Datagrams, loader.Forwarded, loader.Host, loader.NodePorts, loader.NodePortsL3, loader.Outside, loader.Overlay, loader.Router, loader.Sockets}
 	sources, err := filepath.Glob("*.c")
 	require.NoError(t, err)
 	for _, source := range sources {

@@ -4,8 +4,8 @@
  * A firewall that drops invalid packets ends a connection of which it sees only one direction.
  * So the SYN chooses the way, and the flow's entry keeps it: without CT_STACK, both directions
  * bypass the stack. So do the ICMP errors that quote the flow, which netfilter would call invalid.
- * Other protocols always pass the stack, because their first packet cannot be told from the answer
- * to a packet that netfilter has translated. uplink.h has the receiving side.
+ * Flows of other protocols always have CT_STACK, because their first packet cannot be told from the answer
+ * to a packet that netfilter has translated; but see bpf_datagrams.c. uplink.h has the receiving side.
  */
 #pragma once
 #include "clock.h"
@@ -57,19 +57,13 @@ OUT_OF_LINE int way_out(const struct packet *p, const struct ct_entry *e)
 	return (p->family == FAMILY_V4 ? find_hop(p->daddr, FAMILY_V4) : find_hop(p->daddr, FAMILY_V6)) ? 0 : CT_STACK;
 }
 
-static __always_inline int hop_out(struct __sk_buff *skb, const __u8 family, __u32 *tunnel)
+/* The last step of deliver_neighbour, for a plain frame. */
+static __always_inline int hop_to_neighbour(struct __sk_buff *skb, void *frame, const __u8 family, const struct node_hop *hop, __u32 *tunnel)
 {
 	struct bpf_redir_neigh next = { .nh_family = family == FAMILY_V4 ? AF_INET : AF_INET6 };
-	void *frame = frame_start(skb);
-	const struct node_hop *hop;
 	__u32 mtu = 0;
 
-	if (frame + plain_l4(family) > frame_end(skb) || !is_plain(frame, family))
-		return deliver_node(skb);
-	if (unlikely(plain_protocol(frame, family) != IPPROTO_TCP) && !is_icmp(family, plain_protocol(frame, family)))
-		return deliver_node(skb);
-	hop = find_hop(plain_daddr(frame, family), family);
-	if (!hop || has_ipsec(skb) || bpf_check_mtu(skb, hop->ifindex, &mtu, 0, BPF_MTU_CHK_SEGS))
+	if (bpf_check_mtu(skb, hop->ifindex, &mtu, 0, BPF_MTU_CHK_SEGS))
 		return deliver_node(skb);
 	lower_ttl(frame, family);
 	if (hop->tunnel) {
@@ -79,6 +73,19 @@ static __always_inline int hop_out(struct __sk_buff *skb, const __u8 family, __u
 	}
 	copy_address(next.ipv6_nh, hop->via);
 	return bpf_redirect_neigh(hop->ifindex, &next, sizeof(next), 0);
+}
+
+static __always_inline int hop_out(struct __sk_buff *skb, const __u8 family, __u32 *tunnel)
+{
+	void *frame = frame_start(skb);
+	const struct node_hop *hop;
+
+	if (frame + plain_l4(family) > frame_end(skb) || !is_plain(frame, family))
+		return deliver_node(skb);
+	if (unlikely(plain_protocol(frame, family) != IPPROTO_TCP) && !is_icmp(family, plain_protocol(frame, family)))
+		return deliver_node(skb);
+	hop = find_hop(plain_daddr(frame, family), family);
+	return !hop || has_ipsec(skb) ? deliver_node(skb) : hop_to_neighbour(skb, frame, family, hop, tunnel);
 }
 
 /* Sends a pod's packet straight to the neighbour. The stack gets it if the neighbour is gone, if

@@ -117,6 +117,17 @@ struct {
 	__type(value, struct exit_config);
 } weir_exitconfig SEC(".maps");
 
+#define DATAGRAM_IN 0
+#define DATAGRAM_OUT 1
+
+/* The programs of bpf_datagrams.c; empty without a bypass, or if the kernel has refused them. */
+struct {
+	__uint(type, BPF_MAP_TYPE_PROG_ARRAY);
+	__uint(key_size, sizeof(__u32));
+	__uint(value_size, sizeof(__u32));
+	__uint(max_entries, 2);
+} weir_datagrams SEC(".maps");
+
 #define FORWARDING_TO_POD 0
 #define FORWARDING_TO_TUNNEL 1
 

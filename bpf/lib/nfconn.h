@@ -2,7 +2,7 @@
 /* Netfilter's own entry of a connection.
  *
  * The kernel calls these functions unstable, and has them only while nf_conntrack is loaded. So only
- * bpf_outside.c and bpf_forwarded.c include this file: if the kernel refuses these, all other programs still run.
+ * optional programs include this file: if the kernel refuses these, all others still run.
  */
 #pragma once
 #include "rewrite.h"
@@ -34,7 +34,11 @@ struct nf_conntrack_tuple_hash {
 struct ip_ct_tcp {
 	__u8 state;
 };
+struct nf_ct_udp {
+	unsigned long stream_ts; /* in jiffies; an answered flow that outlasts it is assured */
+};
 union nf_conntrack_proto {
+	struct nf_ct_udp udp;
 	struct ip_ct_tcp tcp;
 };
 struct nf_conn {
@@ -70,6 +74,7 @@ extern void bpf_ct_release(struct nf_conn *ct) __ksym;
 #define IPS_FIXED_TIMEOUT (1 << 10)
 #define IPS_HELPER        (1 << 13)
 #define IPS_OFFLOAD       (1 << 14)
+#define IPS_SPECIAL       (IPS_SEQ_ADJUST | IPS_DYING | IPS_FIXED_TIMEOUT | IPS_HELPER | IPS_OFFLOAD) /* netfilter must see each packet */
 
 /* As in pkg/datapath/ruleset: the mark of a connection of which a reply has passed the firewall. The status
  * cannot tell, because conntrack also counts the replies that are dropped after it. */
@@ -93,13 +98,19 @@ static __always_inline struct nf_conn *find_nfconn(struct __sk_buff *skb, const 
 	return ct;
 }
 
+/* The pod's program must see DNS answers (dnswatch.h), and netfilter forgets a query sooner than a stream. */
+static __always_inline bool is_dns(const void *frame, const __u8 family)
+{
+	const __be16 *port = frame + plain_l4(family);
+
+	return port[END_SOURCE] == bpf_htons(DNS_PORT) || port[END_DESTINATION] == bpf_htons(DNS_PORT);
+}
+
 /* Whether a connection is accepted, and netfilter need not see its packets. Any other mark may select a
  * route or a class of traffic. */
 static __always_inline bool is_ordinary(const struct nf_conn *ct, const __u8 protocol)
 {
-	const __u32 special = IPS_SEQ_ADJUST | IPS_DYING | IPS_FIXED_TIMEOUT | IPS_HELPER | IPS_OFFLOAD;
-
-	if ((ct->status & special) || !bpf_core_field_exists(ct->mark) || ct->mark != CONNMARK_ACCEPTED)
+	if ((ct->status & IPS_SPECIAL) || !bpf_core_field_exists(ct->mark) || ct->mark != CONNMARK_ACCEPTED)
 		return false;
 	return protocol != IPPROTO_TCP || ct->proto.tcp.state == TCP_CONNTRACK_ESTABLISHED;
 }

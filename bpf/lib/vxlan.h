@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
-/* A segment that has bypassed the node's stack gets its outer IPv4 header here (RFC 7348), and goes
+/* A packet that has bypassed the node's stack gets its outer IPv4 header here (RFC 7348), and goes
  * straight to the uplink. That saves the stack's second pass too. The fast path of a pod does this
  * if it may skip the VXLAN device, and otherwise the egress program of that device. The device sends
  * all other packets, and all for which this file has no route.
@@ -127,7 +127,7 @@ static __always_inline int send_outer(struct __sk_buff *skb, __u8 ecn, const str
 	return bpf_redirect(peer->uplink, 0);
 }
 
-/* Like send_outer, for a segment that has not reached the device. Its MACs may change. */
+/* Like send_outer, for a packet that has not reached the device. Its MACs may change. */
 static __always_inline int send_past_device(struct __sk_buff *skb, const __u8 family, __u32 device)
 {
 	void *frame = frame_start(skb);
@@ -140,4 +140,12 @@ static __always_inline int send_past_device(struct __sk_buff *skb, const __u8 fa
 		return TC_ACT_UNSPEC;
 	address_inner(frame);
 	return send_outer(skb, outer_ecn(frame, family), peer, vni_of(plain_saddr(frame, family), family, peer), device);
+}
+
+/* Returns the verdict for a packet that has bypassed the stack, and whose way is the tunnel's device with that index. */
+static __always_inline int send_through_tunnel(struct __sk_buff *skb, const __u8 family, __u32 device)
+{
+	int verdict = send_past_device(skb, family, device);
+
+	return likely(verdict != TC_ACT_UNSPEC) ? verdict : bpf_redirect(device, 0);
 }

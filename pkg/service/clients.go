@@ -3,10 +3,8 @@ package service
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"net/netip"
 	"sync/atomic"
-	"time"
 
 	"github.com/cilium/statedb"
 
@@ -18,22 +16,17 @@ import (
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
 
-const loadAgain = 10 * time.Minute // after the kernel has refused the programs
-
 // Clients lets policy judge forwarded outside clients by their own addresses; see bpf/lib/clients.h.
 // That needs the tunnel. Only Known is safe for concurrent use.
 type Clients struct {
 	Tunnel    bool // the node has one
 	KubeProxy bool // it forwards the clients, so only netfilter has their addresses
 	Maps      *pinned.Maps
-	Loader    *loader.Loader
+	Programs  *loader.Optional // of loader.Forwarded
 	Tables    *tables.Tables
-	Log       *slog.Logger
 
-	programs  []bpf.Program // by slot; nil: not loaded
-	refusedAt time.Time
-	revision  statedb.Revision // of the nodes, when the maps were last written
-	written   atomic.Bool      // the maps have all that this node needs
+	revision statedb.Revision // of the nodes, when the maps were last written
+	written  atomic.Bool      // the maps have all that this node needs
 }
 
 // Known reports whether the policies of pods see the addresses of forwarded clients, if all nodes are like this one.
@@ -48,8 +41,9 @@ func (c *Clients) Step() upkeep.Step {
 }
 
 func (c *Clients) ensure(ctx context.Context) (r upkeep.Result, _ error) {
-	if c.Tunnel && c.KubeProxy && c.programs == nil && time.Since(c.refusedAt) > loadAgain {
-		c.load(ctx)
+	var programs []bpf.Program
+	if c.Tunnel && c.KubeProxy {
+		programs, _ = c.Programs.Programs(ctx) // the warning forwarded-clients names the Services for which a refusal matters
 	}
 
 	txn := c.Tables.DB.ReadTxn()
@@ -62,7 +56,7 @@ func (c *Clients) ensure(ctx context.Context) (r upkeep.Result, _ error) {
 	}
 
 	listed, listErr := c.Maps.Forwarding.SetAPIServers(apiServers)
-	refilled, fillErr := c.Maps.Forwarding.SetPrograms(c.programs)
+	refilled, fillErr := c.Maps.Forwarding.SetPrograms(programs)
 	if err := errors.Join(listErr, fillErr); err != nil {
 		c.written.Store(false)
 		return r, err
@@ -72,22 +66,6 @@ func (c *Clients) ensure(ctx context.Context) (r upkeep.Result, _ error) {
 		r.Note(upkeep.Program, "the maps of forwarded clients were changed")
 	}
 	c.revision = revision
-	c.written.Store(c.Tunnel && (!c.KubeProxy || c.programs != nil))
+	c.written.Store(c.Tunnel && (!c.KubeProxy || programs != nil))
 	return r, nil
-}
-
-// load only logs a refusal. The warning forwarded-clients names the Services for which it matters.
-func (c *Clients) load(ctx context.Context) {
-	byHook, err := c.Loader.Shared(ctx, loader.Forwarded)
-	if err != nil {
-		if ctx.Err() == nil {
-			c.refusedAt = time.Now()
-			c.Log.Warn("Policies cannot see the addresses of kube-proxy's clients; that needs a kernel whose nf_conntrack has BTF", "error", err)
-		}
-		return
-	}
-
-	for _, hook := range loader.Forwarded.Kind.Hooks {
-		c.programs = append(c.programs, byHook[hook.Name])
-	}
 }

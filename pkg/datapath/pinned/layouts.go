@@ -75,6 +75,7 @@ func convert(root bpf.Root, s Sizes, formers map[string][]bpf.Layout) (all []bpf
 			specs = append(specs, known[0])
 		}
 	}
+	specs = append(specs, nodemap.DatagramsSpec())
 	for _, spec := range slices.Concat(specs, lbmap.Specs(), backupmap.Specs(), routermap.Specs(), purgemap.Specs(), exitmap.Specs(), nodemap.ForwardingSpecs()) {
 		if spec.Name == lbmap.BackendsName {
 			spec.MaxEntries = 0 // its room is a setting

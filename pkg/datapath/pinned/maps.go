@@ -77,6 +77,7 @@ type Maps struct {
 	Exits     *exitmap.Maps
 
 	Forwarding *nodemap.Forwarding
+	Datagrams  nodemap.Datagrams
 
 	// Replaced are the maps that took the place of ones of another layout.
 	Replaced []bpf.Replaced
@@ -202,6 +203,10 @@ func (m *Maps) open(root bpf.Root, s Sizes) (err error) {
 		return err
 	}
 	m.closers = append(m.closers, m.Forwarding)
+	if m.Datagrams, err = nodemap.OpenDatagrams(root); err != nil {
+		return err
+	}
+	m.closers = append(m.closers, m.Datagrams)
 	m.purges = map[string]*ebpf.Map{}
 	for _, spec := range purgemap.Specs() {
 		if m.purges[spec.Name], err = bpf.OpenOrCreate(spec, root.Map(spec.Name)); err != nil {
@@ -224,6 +229,7 @@ func (m *Maps) Named() map[string]*ebpf.Map {
 		"weir_ct4": m.CT4.Map(), "weir_ct6": m.CT6.Map(), "weir_frag": m.Fragments.Map(),
 		"weir_metrics": m.Metrics.Map(), "weir_events": m.Events.Map(), "weir_shares": m.Shares.Map(),
 		"weir_bandwidth": m.Bandwidth.Map(), nodemap.Name: m.Nodes.Map(), nodemap.TunnelsName: m.Tunnels.Map(),
+		nodemap.DatagramsName: m.Datagrams.Map,
 	}
 	maps.Copy(all, m.CT4.Shown())
 	maps.Copy(all, m.CT6.Shown())

@@ -47,7 +47,7 @@ func TestEveryMapIsPinnedUnderItsNameAndFoundAgain(t *testing.T) {
 		}
 	}
 	pins, err := os.ReadDir(root.Map(""))
-	if err != nil || len(pins) < len(ids) || len(ids) != 31 {
+	if err != nil || len(pins) < len(ids) || len(ids) != 32 {
 		t.Errorf("%d maps, %d pins, %v", len(ids), len(pins), err)
 	}
 }

@@ -33,7 +33,7 @@ func pins() []string {
 		ctmap.Name4, ctmap.Name6, ctmap.Resized4, ctmap.Resized6, ctmap.Former4, ctmap.Former6, ctmap.FragmentsName,
 		lbmap.ServicesName, lbmap.BackendsName, lbmap.FlowsName, lbmap.HairpinsName, nodemap.Name, nodemap.TunnelsName, backupmap.Name, backupmap.LedgerName,
 		routermap.Name, routermap.ProgramsName, purgemap.Name, purgemap.TimeName, exitmap.ProgramsName, exitmap.ConfigName,
-		nodemap.ForwardingName, nodemap.APIServersName,
+		nodemap.ForwardingName, nodemap.APIServersName, nodemap.DatagramsName,
 	}
 }
 

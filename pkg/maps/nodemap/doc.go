@@ -6,7 +6,8 @@
 // A longest-prefix-match trie from the pod prefix of another node to that node's link, address
 // and MAC, for both families. Tunnels leads from the pod prefixes and addresses of a node to
 // the outer addresses of its packets; it is empty on a node without a tunnel. Forwarding has the
-// maps for bpf/lib/clients.h and labels.h, which pkg/service writes.
+// maps for bpf/lib/clients.h and labels.h, which pkg/service writes. Datagrams has the programs of
+// bpf/bpf_datagrams.c.
 //
 // # Neighbours
 //

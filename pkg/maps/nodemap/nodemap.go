@@ -25,7 +25,7 @@ type Hop struct {
 	Via     netip.Addr // of the prefix's family
 	MAC     types.MAC  // from which its packets must come
 	Tunnel  bool       // the device is the tunnel, which needs no neighbour lookup
-	// Filtered says that TCP between pods must pass the stack. Only the programs for outside clients find such a hop.
+	// Filtered says that packets between pods must pass the stack. Only the programs for outside clients find such a hop.
 	Filtered bool
 }
 

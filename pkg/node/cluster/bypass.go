@@ -9,14 +9,16 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/attach"
 	"github.com/weirnet/weir/pkg/datapath/link"
+	"github.com/weirnet/weir/pkg/datapath/loader"
 	"github.com/weirnet/weir/pkg/datapath/upkeep"
 	"github.com/weirnet/weir/pkg/maps/nodemap"
 	"github.com/weirnet/weir/pkg/node/outside"
 )
 
-// Bypass is the data plane's part in sending TCP between pods around the node's stack.
+// Bypass is the data plane's part in sending TCP and UDP between pods around the node's stack.
 type Bypass struct {
 	Nodes   *nodemap.Map
 	Program func(context.Context) (attach.Uplink, error) // for the uplinks, as of now
@@ -24,6 +26,9 @@ type Bypass struct {
 	// through the stack.
 	Ready   func() bool
 	Rejudge func() error // makes open flows be judged again
+
+	Datagrams        nodemap.Datagrams
+	DatagramPrograms *loader.Optional // of loader.Datagrams
 
 	Exits *outside.Exits // may be nil
 	Log   *slog.Logger
@@ -37,6 +42,8 @@ type bypassed struct {
 	filtered bool // see firewall
 	program  uint32
 	uplinks  map[int]bool // by index
+
+	datagrams bool // UDP has its programs
 }
 
 // StartBypass lets the next check set the bypass up, or remove that of an earlier agent.
@@ -121,6 +128,9 @@ func (c *Cluster) ensureBypass(ctx context.Context, b *Bypass, r *upkeep.Result)
 	if changed > 0 && was != nil && maps.Equal(was.hops, now.hops) {
 		r.Note(upkeep.Route, "the map %s was changed", nodemap.Name)
 	}
+	if err := b.ensureDatagrams(ctx, was, now, r); err != nil {
+		return err
+	}
 	if was == nil || !maps.Equal(was.uplinks, now.uplinks) {
 		if err := removeUplinks(was, now.uplinks); err != nil {
 			return err
@@ -130,7 +140,22 @@ func (c *Cluster) ensureBypass(ctx context.Context, b *Bypass, r *upkeep.Result)
 	return nil
 }
 
-// hops returns the prefixes whose TCP may bypass the stack.
+// ensureDatagrams sets the programs for UDP and now.datagrams. If the kernel refuses them, UDP keeps to the stack.
+func (b *Bypass) ensureDatagrams(ctx context.Context, was, now *bypassed, r *upkeep.Result) error {
+	var programs []bpf.Program
+	if len(now.hops) > 0 {
+		programs, _ = b.DatagramPrograms.Programs(ctx)
+	}
+	now.datagrams = programs != nil
+
+	changed, err := b.Datagrams.SetPrograms(programs)
+	if changed && was != nil && was.datagrams == now.datagrams {
+		r.Note(upkeep.Program, "the map %s was changed", nodemap.DatagramsName)
+	}
+	return err
+}
+
+// hops returns the prefixes whose packets may bypass the stack.
 func (c *Cluster) hops() map[netip.Prefix]nodemap.Hop {
 	out, transport := map[netip.Prefix]nodemap.Hop{}, c.cfg.transport()
 	for _, p := range paths(c.nodes) {

@@ -24,7 +24,7 @@ type firewall struct {
 	obstacle atomic.Pointer[string] // see BypassObstacle
 }
 
-// BypassObstacle returns a clause that says why the node's firewall keeps TCP between pods in the stack;
+// BypassObstacle returns a clause that says why the node's firewall keeps the packets between pods in the stack;
 // empty: it does not. It may be called from any goroutine.
 func (c *Cluster) BypassObstacle() string {
 	if b := c.bypass.Load(); b != nil {

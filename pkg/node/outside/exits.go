@@ -8,7 +8,6 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/loader"
@@ -27,20 +26,15 @@ const (
 	liberalSetting    = "net/netfilter/nf_conntrack_tcp_be_liberal"
 	tcpTimeoutSetting = "net/netfilter/nf_conntrack_tcp_timeout_established"
 	udpTimeoutSetting = "net/netfilter/nf_conntrack_udp_timeout_stream"
-
-	loadAgain = 10 * time.Minute // after the kernel has refused the programs
 )
 
 // Exits maintains the programs for outside traffic. It is not safe for concurrent use.
 type Exits struct {
-	Maps   *exitmap.Maps
-	Loader *loader.Loader
-	Flows  []*ctmap.Map // of both families
+	Maps     *exitmap.Maps
+	Programs *loader.Optional // of loader.Outside
+	Flows    []*ctmap.Map     // of both families
 
-	programs  []bpf.Program // by slot; nil: not loaded
-	refusal   error         // of the last load
-	refusedAt time.Time
-	inForce   exitmap.Config // as last written
+	inForce exitmap.Config // as last written
 
 	sweptRouting uint64 // the routingHash at the last endMoved
 }
@@ -62,7 +56,8 @@ func (e *Exits) Ensure(ctx context.Context, s Settings) (r upkeep.Result, err er
 		return r, err
 	}
 	r.Entries = len(node.routes)
-	if found := e.prepare(ctx, s, node); found != nil {
+	programs, found := e.prepare(ctx, s, node)
+	if found != nil {
 		r.Warnings = []health.Warning{{
 			Code: Code,
 			Text: fmt.Sprintf("outside-traffic is %s, but all packets pass the node's stack, because %s", s.Mode, found.cause),
@@ -76,7 +71,7 @@ func (e *Exits) Ensure(ctx context.Context, s Settings) (r upkeep.Result, err er
 		return r, errors.Join(err, e.stop(s))
 	}
 	before := e.inForce
-	changed, err := e.start(s, config)
+	changed, err := e.start(s, config, programs)
 	if changed && err == nil && e.inForce == before {
 		r.Note(upkeep.Program, "the maps of outside traffic were changed")
 	}
@@ -91,37 +86,20 @@ func (e *Exits) Ensure(ctx context.Context, s Settings) (r upkeep.Result, err er
 	return r, err
 }
 
-// prepare loads the programs, unless there is an obstacle.
-func (e *Exits) prepare(ctx context.Context, s Settings, node nodeState) *obstacle {
+// prepare returns the programs by slot, unless there is an obstacle.
+func (e *Exits) prepare(ctx context.Context, s Settings, node nodeState) ([]bpf.Program, *obstacle) {
 	if found := findObstacle(s, node); found != nil {
-		return found
+		return nil, found
 	}
 
-	if e.programs == nil && time.Since(e.refusedAt) > loadAgain {
-		e.load(ctx)
-	}
-	if e.programs == nil {
-		return &obstacle{fmt.Sprintf("the kernel does not take the programs (%v)", e.refusal), "boot a kernel whose nf_conntrack has BTF"}
-	}
-	return nil
-}
-
-func (e *Exits) load(ctx context.Context) {
-	byHook, err := e.Loader.Shared(ctx, loader.Outside)
+	programs, err := e.Programs.Programs(ctx)
 	if err != nil {
-		e.refusal = err
-		if ctx.Err() == nil {
-			e.refusedAt = time.Now()
-		}
-		return
+		return nil, &obstacle{fmt.Sprintf("the kernel does not take the programs (%v)", err), "boot a kernel whose nf_conntrack has BTF"}
 	}
-
-	for _, hook := range loader.Outside.Kind.Hooks {
-		e.programs = append(e.programs, byHook[hook.Name])
-	}
+	return programs, nil
 }
 
-func (e *Exits) start(s Settings, config exitmap.Config) (changed bool, _ error) {
+func (e *Exits) start(s Settings, config exitmap.Config, programs []bpf.Program) (changed bool, _ error) {
 	if s.Mode != Bypass {
 		if err := e.endBypass(s); err != nil {
 			return false, err
@@ -137,9 +115,8 @@ func (e *Exits) start(s Settings, config exitmap.Config) (changed bool, _ error)
 	if _, err := e.Maps.SetConfig(config); err != nil {
 		return false, err
 	}
-	programs := e.programs[:exitmap.ReplySlot]
-	if s.Mode == Bypass {
-		programs = e.programs
+	if s.Mode != Bypass {
+		programs = programs[:exitmap.ReplySlot]
 	}
 	refilled, err := e.Maps.SetPrograms(programs)
 	if err != nil {

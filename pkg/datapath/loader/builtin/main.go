@@ -32,7 +32,7 @@ func main() {
 	files, err := loader.BuildObjects(ctx, loader.Build{
 		Clang: *clang, Sources: os.DirFS(*sources), Dir: *out,
 		Logger: slog.New(slog.NewTextHandler(os.Stderr, nil)),
-	}, append(loader.BuiltinShapes(), chained, chainedProxy, loader.Proxy, loader.Sockets, loader.Overlay, loader.Router, loader.Host, loader.NodePorts, loader.NodePortsL3, loader.Outside, loader.Forwarded))
+	}, append(loader.BuiltinShapes(), chained, chainedProxy, loader.Proxy, loader.Sockets, loader.Overlay, loader.Router, loader.Host, loader.NodePorts, loader.NodePortsL3, loader.Outside, loader.Datagrams, loader.Forwarded))
 	if errors.Is(err, exec.ErrNotFound) {
 		fmt.Fprintln(os.Stderr, "builtin: no clang to compile the data plane with; install clang-19 (make deps)")
 		os.Exit(1)
