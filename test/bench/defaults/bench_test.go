@@ -196,13 +196,17 @@ func (n *node) startServer(ns lab.Netns) {
 
 // serveClusterIP starts a client and a server, and returns the way through a Service that has only this server.
 func (n *node) serveClusterIP() way {
-	client, server := n.addPod("client"), n.addPod("server")
+	return way{n.addPod("client").netns, n.expose(n.addPod("server"))}
+}
+
+// expose starts a server in a pod of the node, and returns the address of a Service that has only this backend.
+func (n *node) expose(server pod) (clusterIP string) {
 	n.startServer(server.netns)
 
-	clusterIP := fmt.Sprint("10.96.1.", n.count)
+	clusterIP = fmt.Sprint("10.96.1.", n.count)
 	n.create("/api/v1/namespaces/default/services", "{metadata: {name: %s}, spec: {clusterIP: %s, ports: %s}}", n.name, clusterIP, ports)
 	n.createSlice(n.name, server)
-	return way{client.netns, clusterIP}
+	return clusterIP
 }
 
 func (n *node) serve() ways {
