@@ -176,7 +176,7 @@ func (s *podScope) awaitSilence(ctx context.Context) {
 		switch {
 		case overdue > pause:
 			return
-		case overdue > RenewEvery:
+		case overdue > 0:
 			s.m.cfg.Warnings.Set(unrenewed(since, time.Duration(nodes)*pausePerNode))
 		default:
 			s.m.cfg.Warnings.Clear(codeUnrenewed, "")

@@ -204,7 +204,7 @@ func (s *Store) replace(identities []v1alpha1.WeirIdentity, lists []v1alpha1.Wei
 	s.problem, s.damaged, all.Identities = trouble{}, map[string]bool{}, identity.IdentityMap{}
 	s.numbers, s.names = map[string]identity.NumericIdentity{}, map[identity.NumericIdentity]string{}
 	s.keys, s.own = map[string]map[string][]netip.Addr{}, map[string]v1alpha1.WeirEndpointSlice{}
-	s.takesObjects = slices.ContainsFunc(lists, func(o v1alpha1.WeirEndpointSlice) bool { return publisherOf(&o) != nil })
+	s.takesObjects = slices.ContainsFunc(lists, func(o v1alpha1.WeirEndpointSlice) bool { return o.HasPublisher() })
 	known := s.versions
 	s.versions, s.doubted = map[string]string{}, map[string]v1alpha1.WeirEndpointSlice{}
 	for _, o := range oldestFirst(identities) {

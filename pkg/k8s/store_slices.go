@@ -69,7 +69,7 @@ func (s *Store) takeSlice(c *store.Change, o v1alpha1.WeirEndpointSlice, deleted
 	if node == s.node {
 		s.noteOwn(o)
 	}
-	if publisherOf(&o) != nil {
+	if o.HasPublisher() {
 		s.takesObjects = true
 	}
 	ofNode := s.keys[node]
@@ -98,14 +98,6 @@ func (s *Store) takeSlice(c *store.Change, o v1alpha1.WeirEndpointSlice, deleted
 	if s.keys[node] = ofNode; len(ofNode) == 0 {
 		delete(s.keys, node)
 	}
-}
-
-// publisherOf returns nil for all slices but one.
-func publisherOf(o *v1alpha1.WeirEndpointSlice) *v1alpha1.Publisher {
-	if o.Name != v1alpha1.PublisherSlice || !o.Spec.OfOperator() {
-		return nil
-	}
-	return o.Spec.Publisher
 }
 
 // noteOwn keeps the newest version of a slice of this node. The answer to a write and its event come in any order.

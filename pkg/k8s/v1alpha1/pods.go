@@ -56,9 +56,14 @@ type Publisher struct {
 // OfOperator reports whether the operator writes the slice.
 func (s *SliceSpec) OfOperator() bool { return s.Node == "" }
 
+// HasPublisher reports whether the slice, which may be nil, is the operator's one with the Publisher.
+func (s *WeirEndpointSlice) HasPublisher() bool {
+	return s != nil && s.Name == PublisherSlice && s.Spec.OfOperator() && s.Spec.Publisher != nil
+}
+
 // Renewal returns that of the slice's Publisher. It is 0 if the slice is nil, or was never renewed.
 func (s *WeirEndpointSlice) Renewal() int64 {
-	if s == nil || s.Name != PublisherSlice || !s.Spec.OfOperator() || s.Spec.Publisher == nil {
+	if !s.HasPublisher() {
 		return 0
 	}
 	return s.Spec.Publisher.Renewal
