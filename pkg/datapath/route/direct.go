@@ -6,11 +6,15 @@ import (
 	"net/netip"
 
 	"github.com/vishvananda/netlink"
-	"go4.org/netipx"
+	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/pkg/datapath/nldump"
 )
+
+// DirectSequence is the sequence number of the requests that change direct routes. The kernel's notices repeat
+// it, so the agent can tell its own changes from those of other programs.
+const DirectSequence = 0xf0000000 | Protocol
 
 // Hop is the target of a direct route: another node on one of this node's links.
 type Hop struct {
@@ -43,7 +47,7 @@ func (t Table) Direct() (ours, others map[netip.Prefix]Hop, err error) {
 // SetDirect adds the route to a prefix, or changes it by one write. The caller must have
 // checked with Direct that no other program has a route to the prefix.
 func (t Table) SetDirect(p netip.Prefix, h Hop) error {
-	if err := netlink.RouteReplace(t.direct(p, h)); err != nil {
+	if err := t.change(unix.RTM_NEWROUTE, unix.NLM_F_CREATE|unix.NLM_F_REPLACE, p, h); err != nil {
 		return fmt.Errorf("set the route to %s via %s: %w", p, h.Via, err)
 	}
 	return nil
@@ -51,18 +55,37 @@ func (t Table) SetDirect(p netip.Prefix, h Hop) error {
 
 // RemoveDirect removes a route of Weir that Direct has returned; a missing one is no error.
 func (t Table) RemoveDirect(p netip.Prefix, h Hop) error {
-	if err := netlink.RouteDel(t.direct(p, h)); err != nil && !errors.Is(err, unix.ESRCH) {
+	if err := t.change(unix.RTM_DELROUTE, 0, p, h); err != nil && !errors.Is(err, unix.ESRCH) {
 		return fmt.Errorf("remove the route to %s via %s: %w", p, h.Via, err)
 	}
 	return nil
 }
 
-func (t Table) direct(p netip.Prefix, h Hop) *netlink.Route {
-	r := &netlink.Route{Dst: netipx.PrefixIPNet(p), Gw: h.Via.AsSlice(), Src: h.Source.AsSlice(), LinkIndex: h.IfIndex, Table: int(t), Protocol: protocol}
+// change sends a request about a direct route.
+func (t Table) change(kind, flags int, p netip.Prefix, h Hop) error {
+	header := nl.NewRtMsg()
+	header.Family = uint8(nl.GetIPFamily(p.Addr().AsSlice()))
+	header.Dst_len = uint8(p.Bits())
+	header.Protocol = Protocol
 	if h.Via.Is4() && h.Via.IsLinkLocalUnicast() {
-		r.SetFlag(netlink.FLAG_ONLINK)
+		header.Flags = unix.RTNH_F_ONLINK
 	}
-	return r
+
+	r := nl.NewNetlinkRequest(kind, flags|unix.NLM_F_ACK)
+	r.Seq = DirectSequence
+	r.AddData(header)
+	r.AddData(nl.NewRtAttr(unix.RTA_TABLE, nl.Uint32Attr(uint32(t))))
+	r.AddData(nl.NewRtAttr(unix.RTA_DST, p.Addr().AsSlice()))
+	r.AddData(nl.NewRtAttr(unix.RTA_GATEWAY, h.Via.AsSlice()))
+	r.AddData(nl.NewRtAttr(unix.RTA_OIF, nl.Uint32Attr(uint32(h.IfIndex))))
+	if h.Source.IsValid() {
+		r.AddData(nl.NewRtAttr(unix.RTA_PREFSRC, h.Source.AsSlice()))
+	}
+
+	var s socket
+	defer s.Close()
+	_, err := s.request(r)
+	return err
 }
 
 func hopOf(r netlink.Route) Hop {

@@ -9,25 +9,30 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Finder asks the kernel which routes it would choose. An agent does so for every node, and the netlink library
-// would make a socket and a large buffer for each question. The zero value is ready to use; close it afterwards.
+// Finder asks the kernel which routes it would choose, and remembers the routes that it has found.
+// The zero value is ready to use; close it after each series of questions.
 type Finder struct {
-	socket int
-	buffer []byte // nil: the socket is not open
+	socket
+	routers map[netip.Addr]netip.Addr
+	devices map[markedEnds]int
 }
 
-// Close frees the socket.
-func (f *Finder) Close() {
-	if f.buffer != nil {
-		_ = unix.Close(f.socket) // nothing is left to write
-		f.buffer = nil
-	}
+type markedEnds struct {
+	from, to netip.Addr
+	mark     uint32
 }
 
 // NextHop returns the router to which the kernel sends packets for an address; it is invalid
 // if the route names only a device. ok is false if there is no route.
 func (f *Finder) NextHop(a netip.Addr) (router netip.Addr, ok bool) {
+	if router, ok = f.routers[a]; ok {
+		return router, true
+	}
+
 	attributes, ok := f.ask(questionFor(a, netip.Addr{}, 0))
+	if !ok {
+		return router, false
+	}
 	for _, attribute := range attributes {
 		switch attribute.Attr.Type {
 		case unix.RTA_GATEWAY:
@@ -37,12 +42,17 @@ func (f *Finder) NextHop(a netip.Addr) (router netip.Addr, ok bool) {
 			router, _ = netip.AddrFromSlice(attribute.Value[familyBytes:])
 		}
 	}
-	return router.Unmap(), ok
+	return remember(&f.routers, a, router.Unmap()), true
 }
 
 // PlainDevice returns the index of the device by which the node sends packets with these addresses
 // and this mark. It returns 0 if there is no route, or if it has several next hops or an MTU of its own.
 func (f *Finder) PlainDevice(from, to netip.Addr, mark uint32) (index int) {
+	ends := markedEnds{from, to, mark}
+	if index = f.devices[ends]; index != 0 {
+		return index
+	}
+
 	question := questionFor(to, from, unix.RTM_F_FIB_MATCH)
 	question.AddData(nl.NewRtAttr(unix.RTA_MARK, nl.Uint32Attr(mark)))
 
@@ -57,7 +67,7 @@ func (f *Finder) PlainDevice(from, to netip.Addr, mark uint32) (index int) {
 			}
 		}
 	}
-	return index
+	return remember(&f.devices, ends, index)
 }
 
 // questionFor returns the request for the route to an address; from may be invalid.
@@ -77,30 +87,20 @@ func questionFor(to, from netip.Addr, flags uint32) *nl.NetlinkRequest {
 	return question
 }
 
-// ask returns the attributes of the route, which are valid until the next call. It never waits,
-// because the kernel has answered when the question is written.
+// ask returns the attributes of the route, which are valid until the next call.
 func (f *Finder) ask(question *nl.NetlinkRequest) (attributes []syscall.NetlinkRouteAttr, ok bool) {
-	var err error
-	if f.buffer == nil {
-		if f.socket, err = unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_ROUTE); err != nil {
-			return nil, false
-		}
-		f.buffer = make([]byte, nl.RECEIVE_BUFFER_SIZE)
+	body, err := f.request(question)
+	if err == nil {
+		attributes, err = nl.ParseRouteAttr(body[unix.SizeofRtMsg:])
 	}
-
-	var length int
-	if _, err = unix.Write(f.socket, question.Serialize()); err == nil {
-		length, err = unix.Read(f.socket, f.buffer)
-	}
-	if err != nil {
-		f.Close() // so that no later question gets this one's answer
-		return nil, false
-	}
-
-	answers, err := syscall.ParseNetlinkMessage(f.buffer[:length])
-	if err != nil || len(answers) == 0 || answers[0].Header.Type != unix.RTM_NEWROUTE {
-		return nil, false
-	}
-	attributes, err = nl.ParseRouteAttr(answers[0].Data[unix.SizeofRtMsg:])
 	return attributes, err == nil
+}
+
+// remember adds an answer to a map that may be nil.
+func remember[K comparable, V any](answers *map[K]V, question K, answer V) V {
+	if *answers == nil {
+		*answers = map[K]V{}
+	}
+	(*answers)[question] = answer
+	return answer
 }

@@ -20,6 +20,9 @@ const Protocol = 87
 
 const protocol netlink.RouteProtocol = Protocol
 
+// defaultMetric6 is what the kernel gives to an IPv6 route without a metric.
+const defaultMetric6 = 1024
+
 // MainTable is the routing table that needs no rule.
 const MainTable = unix.RT_TABLE_MAIN
 
@@ -85,21 +88,22 @@ func (t Table) Repair(addr netip.Addr, ifindex int) (missing bool, err error) {
 	return true, t.Ensure(addr, ifindex)
 }
 
-// Remove takes our route to addr away; none is no error.
+// Remove takes our route to addr away; none is no error. It lists no routes, of which a large cluster has thousands.
 func (t Table) Remove(addr netip.Addr) error {
-	there, err := t.lookup(addr)
-	if err != nil {
-		return err
+	// Type and metric spare the unreachable route of a pool with one address.
+	ours := t.route(addr, 0)
+	ours.Type = unix.RTN_UNICAST
+	if addr.Is6() {
+		ours.Priority = defaultMetric6
 	}
-	for _, r := range there {
-		if r.Protocol != protocol {
-			continue
-		}
-		if err := netlink.RouteDel(&r); err != nil && !errors.Is(err, unix.ESRCH) {
+
+	for {
+		if err := rtnl.Handle().RouteDel(ours); errors.Is(err, unix.ESRCH) {
+			return nil
+		} else if err != nil {
 			return fmt.Errorf("remove the route to %s: %w", addr, err)
 		}
 	}
-	return nil
 }
 
 // List returns our routes to local pods, IPv4 first.

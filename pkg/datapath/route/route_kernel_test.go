@@ -82,3 +82,21 @@ func TestALinkThatIsGoneIsAnError(t *testing.T) {
 		t.Error("a route through no link was made")
 	}
 }
+
+func TestRemovingAPodsRouteSparesThatOfAPoolWithOneAddress(t *testing.T) {
+	testutils.Kernel(t)
+	link, _ := twoLinks(t)
+	table := Table(MainTable)
+	for _, pool := range []netip.Prefix{netip.MustParsePrefix("10.3.0.7/32"), netip.MustParsePrefix("fd03::7/128")} {
+		_, err := table.EnsureUnreachable(pool)
+		if err := errors.Join(err, table.Ensure(pool.Addr(), link), table.Remove(pool.Addr())); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	pods, podsErr := table.List()
+	pools, poolsErr := table.Unreachable()
+	if err := errors.Join(podsErr, poolsErr, table.RemoveUnreachable()); err != nil || len(pods) != 0 || len(pools) != 2 {
+		t.Errorf("routes to %v and to the pools %v, %v", pods, pools, err)
+	}
+}

@@ -42,13 +42,9 @@ type Listener struct {
 
 // ListenNetwork listens for damage to hooks, links, addresses, forwarding, routing rules, and the routes of a protocol.
 func ListenNetwork(routeProtocol uint8) (*Listener, error) {
-	box, err := NetworkNotices()
+	box, err := networkNotices(onlyDamage(routeProtocol))
 	if err != nil {
 		return nil, err
-	}
-	if err := attachFilter(box.fd, routeProtocol); err != nil {
-		box.Close()
-		return nil, fmt.Errorf("filter the kernel's notices: %w", err)
 	}
 	return listen(box, decodeNetwork, DamageHooks|DamageLink|DamageNode), nil
 }

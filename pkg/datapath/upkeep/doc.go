@@ -19,6 +19,8 @@
 //   - Run leaves out a step that found nothing wrong, while the kernel announces no change of what the step reads and
 //     the step is not Due. Every twentieth check does the step anyway. Kernel settings, files and tables of
 //     iptables-legacy are read by every check.
+//   - A step that is only Due runs its Update, if it has one. The agent's own routes to other nodes cause no notice, so a
+//     Node that joins makes no step list the routes.
 //   - SetUp fails if a step fails. Later a failed step is only a warning, and the other steps continue.
 //   - If another program removed or changed something, it is restored, counted and logged. A warning that breaks
 //     nothing then stands until the agent ends, because nobody knows which program did it and whether it will happen

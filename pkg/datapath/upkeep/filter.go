@@ -8,12 +8,15 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/pkg/datapath/route"
 )
 
 // Offsets in a netlink message.
 const (
 	atType          = 4
 	atFlags         = 6
+	atSequence      = 8
 	atRouteProtocol = unix.SizeofNlMsghdr + 5
 	atLinkFlags     = unix.SizeofNlMsghdr + 8
 	atLinkChange    = unix.SizeofNlMsghdr + 12
@@ -24,13 +27,14 @@ const (
 // code is a piece of a classic BPF program.
 type code = []bpf.Instruction
 
-// attachFilter makes the kernel drop the notices that show no damage. All notices of a CNI ADD
+var accept, drop = code{bpf.RetConstant{Val: math.MaxUint32}}, code{bpf.RetConstant{}}
+
+// onlyDamage drops the notices that show no damage. All notices of a CNI ADD
 // are among these, so an ADD never wakes the listener.
-func attachFilter(fd int, routeProtocol uint8) error {
-	accept, drop := code{bpf.RetConstant{Val: math.MaxUint32}}, code{bpf.RetConstant{}}
+func onlyDamage(routeProtocol uint8) code {
 	on := func(kind uint16, body ...code) code { return when(bpf.JumpEqual, loaded16(kind), body...) }
 	ourRoute := slices.Concat(load(atRouteProtocol, 1), when(bpf.JumpEqual, uint32(routeProtocol), accept), drop)
-	raw, err := bpf.Assemble(slices.Concat(
+	return slices.Concat(
 		load(atType, 2),
 		on(unix.RTM_DELLINK, accept), on(unix.RTM_DELADDR, accept), on(unix.RTM_DELRULE, accept),
 		on(unix.RTM_DELQDISC, accept), on(unix.RTM_DELTFILTER, accept), on(unix.RTM_DELCHAIN, accept),
@@ -50,7 +54,12 @@ func attachFilter(fd int, routeProtocol uint8) error {
 			find(bpf.ExtNetlinkAttrNested, nl.TCA_BPF_NAME), when(bpf.JumpEqual, 0, accept),
 			code{bpf.TAX{}, bpf.LoadIndirect{Off: unix.SizeofNlAttr, Size: 4}},
 			when(bpf.JumpEqual, binary.BigEndian.Uint32([]byte("weir")), drop), accept),
-		drop))
+		drop)
+}
+
+// attachFilter makes the kernel drop the notices of the agent's own routes to other nodes, and leaves the rest to a filter.
+func attachFilter(fd int, rest code) error {
+	raw, err := bpf.Assemble(slices.Concat(load(atSequence, 4), when(bpf.JumpEqual, loaded32(route.DirectSequence), drop), rest))
 	if err != nil {
 		return err
 	}

@@ -33,6 +33,8 @@ type Step struct {
 	// Due reports whether the wanted state has changed, so that a check must do the step
 	// although its Topic is unchanged. It may be nil.
 	Due func() bool
+	// Update may then run instead of Ensure. It can trust what Ensure has read. It may be nil.
+	Update func(context.Context) (Result, error)
 	// Dirs returns the directories in which a change is an alarm. It may be nil.
 	Dirs func() []string
 

@@ -91,3 +91,21 @@ func TestALargeMapIsReadLessOften(t *testing.T) {
 		require.Equal(t, want, runs, entries)
 	}
 }
+
+func TestAStepThatIsOnlyDueIsUpdatedButStillComparedNowAndThen(t *testing.T) {
+	var ensured, updated int
+	k := New(slog.New(slog.DiscardHandler), health.New(), Step{
+		Topic:  TopicNetwork,
+		Due:    func() bool { return true },
+		Ensure: func(context.Context) (Result, error) { ensured++; return Result{}, nil },
+		Update: func(context.Context) (Result, error) { updated++; return Result{}, nil },
+	})
+	for range 2 * (maxSkips + 1) {
+		k.check(t.Context(), TopicNetwork)
+	}
+	require.Equal(t, [2]int{2, 2 * maxSkips}, [2]int{ensured, updated})
+
+	k.check(t.Context(), TopicNetwork)
+	k.check(t.Context())
+	require.Equal(t, 4, ensured, "after a notice")
+}

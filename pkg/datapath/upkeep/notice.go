@@ -11,10 +11,21 @@ import (
 type Box struct{ fd int }
 
 // NetworkNotices opens a Box for links with their settings, addresses, routes, routing rules and queueing disciplines.
-func NetworkNotices() (*Box, error) {
-	return open(unix.NETLINK_ROUTE, unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR,
+// It misses the agent's own changes of the routes to other nodes.
+func NetworkNotices() (*Box, error) { return networkNotices(accept) }
+
+func networkNotices(filter code) (*Box, error) {
+	box, err := open(unix.NETLINK_ROUTE, unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR,
 		unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV6_ROUTE, unix.RTNLGRP_IPV4_RULE, unix.RTNLGRP_IPV6_RULE,
 		unix.RTNLGRP_NEXTHOP, unix.RTNLGRP_TC, unix.RTNLGRP_IPV4_NETCONF, unix.RTNLGRP_IPV6_NETCONF)
+	if err != nil {
+		return nil, err
+	}
+	if err := attachFilter(box.fd, filter); err != nil {
+		box.Close()
+		return nil, fmt.Errorf("filter the kernel's notices: %w", err)
+	}
+	return box, nil
 }
 
 // FilterNotices opens a Box for nftables. The kernel announces no changes of iptables-legacy.

@@ -99,9 +99,14 @@ func (k *Keeper) pass(ctx context.Context, r round, unchanged []Topic, chosen fu
 func (k *Keeper) do(ctx context.Context, s *Step, in round) {
 	var r Result
 	var err error
-	if s.Ensure != nil {
+	nextSkips := maxSkips
+	switch {
+	case s.Update != nil && s.skips > 0:
+		nextSkips = s.skips - 1 // steady changes must not put Ensure off for ever
+		r, err = s.Update(ctx)
+	case s.Ensure != nil:
 		r, err = s.Ensure(ctx)
-	} else {
+	default:
 		err = s.Repair(ctx, in.scope, &r)
 	}
 	if ctx.Err() != nil {
@@ -129,7 +134,7 @@ func (k *Keeper) do(ctx context.Context, s *Step, in round) {
 	switch {
 	case len(r.Changed)+len(r.Warnings) > 0, s.Repair != nil && !in.scope.All:
 	case s.Topic != 0:
-		s.skips = maxSkips
+		s.skips = nextSkips
 	default:
 		s.skips = min(r.Entries/entriesPerCheck, maxSizeSkips)
 	}

@@ -42,7 +42,7 @@ type Settings struct {
 	MultiNode     bool // false: pod prefixes get no paths
 	DirectRoutes  bool // without a tunnel: add routes to the nodes that share a link with this one
 	StrictSources bool // check that their pods' packets come from their MAC, or through the tunnel
-	Bypass        bool // with strict sources: TCP between their pods and local ones does not pass the node's stack
+	Bypass        bool // with strict sources: TCP and UDP between their pods and local ones bypass the node's stack
 	NodePorts     bool // other nodes forward outside clients; see workload.OutsideSource
 	KubeProxy     bool // kube-proxy does so, and the clients that it masquerades get the same source
 	Tunnel        TunnelSettings
@@ -161,7 +161,10 @@ func (c *Cluster) outdated() bool {
 // Plan decides the paths and the MTU, and tells the ipcache the pod prefixes. It does nothing
 // before the sources are in sync, and fails if the kernel cannot be read. Call it once before
 // the ipcache starts; later the steps call it.
-func (c *Cluster) Plan() error {
+func (c *Cluster) Plan() error { return c.planBy(c.look) }
+
+// planBy is Plan with a source for the state of the kernel.
+func (c *Cluster) planBy(look func() (surroundings, error)) error {
 	partial := c.cfg.MultiNode && !c.complete() // before the tables, which get found objects first
 	txn := c.tables.DB.ReadTxn()
 	if synced, _ := c.tables.Synced(txn); !synced {
@@ -171,7 +174,7 @@ func (c *Cluster) Plan() error {
 	rows = append(rows, c.tables.PeerNodes(txn)...)
 	peerPods := c.tables.PeerPodCIDRs(txn)
 	placed := c.placeRouters()
-	k, err := c.look()
+	k, err := look()
 	if err != nil {
 		return err
 	}
@@ -208,6 +211,7 @@ func (c *Cluster) Plan() error {
 
 // look reads the kernel. Without routing, only the routes of an earlier agent and of router pods matter.
 func (c *Cluster) look() (k surroundings, err error) {
+	k.chosen = &route.Finder{}
 	if c.cfg.MultiNode || c.routes == nil || len(c.placed) > 0 {
 		k.ours, k.others, err = c.cfg.Table.Direct()
 	}
@@ -221,8 +225,29 @@ func (c *Cluster) look() (k surroundings, err error) {
 	if err == nil && c.cfg.Tunnel.On {
 		k.peers, err = c.overlay.Peers.Dump()
 	}
+	if err == nil && c.cfg.Tunnel.On {
+		k.toNodes, _, err = c.cfg.Tunnel.Table.Direct()
+	}
 	return k, err
 }
+
+// recall is look for a kernel in which only this agent has changed something. It asks the kernel
+// only if the last step has left it in doubt.
+func (c *Cluster) recall() (surroundings, error) {
+	if !c.cfg.MultiNode || c.routes == nil || c.routesInDoubt() {
+		return c.look()
+	}
+
+	k := c.kernel
+	k.ours, k.toNodes = c.routes, c.nodeRoutes
+	if c.tunnel != nil {
+		k.peers = c.tunnel.peers
+	}
+	return k, nil
+}
+
+// routesInDoubt reports whether the tunnel has failed or got another device since the routes were written.
+func (c *Cluster) routesInDoubt() bool { return c.tunnelErr != nil || c.routedBy != c.tunnel.device() }
 
 // usable brings an MTU into the range that pods can have; 0 stays 0.
 func (s Settings) usable(mtu int) int {

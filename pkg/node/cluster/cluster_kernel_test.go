@@ -66,7 +66,7 @@ func TestTheProgramsUseOnlyPlainEthernetRoutes(t *testing.T) {
 		"192.0.2.2": 20, "10.0.0.1": 0, "10.1.0.1": 0, "10.2.0.1": 0, "10.3.0.1": 0, "10.4.0.1": 20, "10.5.0.1": 0, "10.5.0.2": 0, "10.5.0.3": 20,
 	} {
 		nodes := []Node{{Paths: []Path{{peer: nodemap.Peer{Local: netip.MustParseAddr("192.0.2.1"), IPv4: netip.MustParseAddr(to)}}}}}
-		TunnelSettings{}.findUplinks(nodes, addresses)
+		TunnelSettings{}.findUplinks(nodes, addresses, &route.Finder{})
 		require.Equal(t, want, nodes[0].Paths[0].peer.Uplink, to)
 	}
 }

@@ -64,6 +64,8 @@ type surroundings struct {
 	loopback     []netip.Addr // the addresses on lo, which are on no link
 	defaults     []route.Default
 	ours, others map[netip.Prefix]route.Hop
+	toNodes      map[netip.Prefix]route.Hop    // like ours, in the table of the tunnel
+	chosen       *route.Finder                 // for the routes of other programs
 	peers        map[netip.Prefix]nodemap.Peer // behind the tunnel
 	local        []netip.Addr                  // this node's ends of the tunnel, at most one for each family
 }

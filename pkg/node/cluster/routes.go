@@ -13,8 +13,10 @@ import (
 
 // routeStep renews the plan and maintains the routes, with the tunnel that they need.
 func (c *Cluster) routeStep() upkeep.Step {
-	return upkeep.Step{Name: "Routes to other nodes", Topic: upkeep.TopicNetwork, Ensure: c.ensureRoutes,
-		Due: func() bool { return c.outdated() || c.tunnelErr != nil || c.routedBy != c.tunnel.device() },
+	return upkeep.Step{Name: "Routes to other nodes", Topic: upkeep.TopicNetwork,
+		Ensure: func(ctx context.Context) (upkeep.Result, error) { return c.ensureRoutes(ctx, c.look) },
+		Update: func(ctx context.Context) (upkeep.Result, error) { return c.ensureRoutes(ctx, c.recall) },
+		Due:    func() bool { return c.outdated() || c.routesInDoubt() },
 		Undo: func(context.Context) error {
 			ours, _, err := c.cfg.Table.Direct()
 			return errors.Join(err, prune(c.cfg.Table, ours, nil))
@@ -31,14 +33,14 @@ func (c *Cluster) routeStep() upkeep.Step {
 
 // ensureRoutes writes new routes before it removes old ones. A route that the kernel refuses
 // makes only its own prefix unreachable.
-func (c *Cluster) ensureRoutes(ctx context.Context) (r upkeep.Result, err error) {
+func (c *Cluster) ensureRoutes(ctx context.Context, look func() (surroundings, error)) (r upkeep.Result, err error) {
 	transport := c.cfg.transport()
 	if c.routes == nil && c.synced() {
 		if err := transport.removeFormer(c); err != nil {
 			return r, err
 		}
 	}
-	if err := c.Plan(); err != nil || !c.planned {
+	if err := c.planBy(look); err != nil || !c.planned {
 		return r, err
 	}
 	transport.setUp(ctx, c, &r)
@@ -74,10 +76,9 @@ func (c *Cluster) ensureRoutes(ctx context.Context) (r upkeep.Result, err error)
 		return r, err
 	}
 	c.routes, c.routedBy = now, c.tunnel.device()
-	var routes route.Finder
-	defer routes.Close()
+	defer c.kernel.chosen.Close()
 	for _, p := range paths(c.nodes) {
-		p.checkRoute(&routes)
+		p.checkRoute(c.kernel.chosen)
 	}
 	return r, nil
 }

@@ -74,13 +74,15 @@ func (c *Cluster) ensureTable(ctx context.Context) (r upkeep.Result, err error) 
 	if !c.planned || same && rules.Empty() {
 		return r, nil
 	}
-	listing, err := ruleset.List(ctx)
-	switch {
-	case rules.Empty() && listing == "": // also after an error: a node without a table does not need nftables
-		c.table = &writtenTable{rules: rules}
-		return r, nil
-	case err != nil || same && listing == c.table.listing:
-		return r, err
+	if same || rules.Empty() {
+		listing, err := ruleset.List(ctx)
+		switch {
+		case rules.Empty() && listing == "": // also after an error: a node without a table does not need nftables
+			c.table = &writtenTable{rules: rules}
+			return r, nil
+		case err != nil || same && listing == c.table.listing:
+			return r, err
+		}
 	}
 	c.table = nil
 	if err := rules.Apply(ctx); err != nil {
@@ -89,7 +91,8 @@ func (c *Cluster) ensureTable(ctx context.Context) (r upkeep.Result, err error) 
 	if same {
 		r.Note(upkeep.FilterRules, "the nftables table %s was removed or changed", ruleset.Table)
 	}
-	if listing, err = ruleset.List(ctx); listing != "" { // otherwise the next check looks again
+	listing, err := ruleset.List(ctx)
+	if listing != "" { // otherwise the next check looks again
 		c.table = &writtenTable{rules, listing}
 	}
 	return r, err

@@ -198,12 +198,8 @@ func (c *Cluster) tunnelHop(to netip.Prefix) route.Hop {
 
 // ensureNodeRoutes sends the packets of pods to other nodes through the tunnel, because the
 // answers come that way.
-func (c *Cluster) ensureNodeRoutes(r *upkeep.Result) error {
-	table := c.cfg.Tunnel.Table
-	ours, _, err := table.Direct()
-	if err != nil {
-		return err
-	}
+func (c *Cluster) ensureNodeRoutes(r *upkeep.Result) (err error) {
+	table, ours := c.cfg.Tunnel.Table, c.kernel.toNodes
 	now := map[netip.Prefix]route.Hop{}
 	for _, p := range paths(c.nodes) {
 		if node, ok := p.nodeInTunnel(); ok {
@@ -257,20 +253,13 @@ func (s TunnelSettings) peerOf(addresses, local []netip.Addr) (p nodemap.Peer, p
 
 // findUplinks names the devices to which the programs may send outer IPv4 packets themselves. It
 // asks the kernel, because rules and metrics decide which route the tunnel's device would take.
-func (s TunnelSettings) findUplinks(nodes []Node, addresses []link.Address) {
-	var routes route.Finder
+func (s TunnelSettings) findUplinks(nodes []Node, addresses []link.Address, routes *route.Finder) {
 	defer routes.Close()
-
-	asked := map[netip.Addr]int{} // the paths of a node share their outer addresses
 	for _, p := range paths(nodes) {
 		if !p.peer.Local.Is4() {
 			continue
 		}
-		index, known := asked[p.peer.IPv4]
-		if !known {
-			index = routes.PlainDevice(p.peer.Local, p.peer.IPv4, tunnel.Mark)
-			asked[p.peer.IPv4] = index
-		}
+		index := routes.PlainDevice(p.peer.Local, p.peer.IPv4, tunnel.Mark)
 		if slices.ContainsFunc(addresses, func(a link.Address) bool { return a.Device.Index == index && a.Device.Ethernet }) {
 			p.peer.Uplink, p.peer.Port = index, s.Port
 		}

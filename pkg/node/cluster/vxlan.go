@@ -78,7 +78,7 @@ func (vxlan) seesPods(n Node, a netip.Addr, k surroundings) bool {
 }
 
 func (t vxlan) planBypass(nodes []Node, k surroundings) {
-	t.Tunnel.findUplinks(nodes, k.addresses)
+	t.Tunnel.findUplinks(nodes, k.addresses, k.chosen)
 	for _, p := range paths(nodes) {
 		p.peer.SkipDevice = p.tunnelled() && !t.NodePorts // the node ports' program on the device must translate the answers
 	}
