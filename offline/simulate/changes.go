@@ -83,7 +83,13 @@ type finding struct {
 }
 
 // reset empties the finding and keeps its memory.
-func (f *finding) reset() { *f = finding{rules: [2][]int{f.rules[0][:0], f.rules[1][:0]}} }
+func (f *finding) reset() {
+	f.asked = false
+	if f.turn != nil { // only then are there rules
+		f.turn = nil
+		f.rules[0], f.rules[1] = f.rules[0][:0], f.rules[1][:0]
+	}
+}
 
 // blame adds the rules of one end on those ports of the turn where its verdict differs.
 func (f *finding) blame(old, now *profile) {
@@ -100,7 +106,8 @@ func (f *finding) blame(old, now *profile) {
 type entry struct {
 	entryKey
 	from, to  []*group
-	rules     [2][]int
+	hash      int // of from
+	rules     [2]ruleBits
 	changedIn uint8 // a bit for each family
 }
 
@@ -110,19 +117,18 @@ type entryKey struct {
 	fromOutside, toOutside bool
 }
 
-func (e *entry) addRules(rules [2][]int) {
-	for i, list := range rules {
-		if slices.Equal(list, e.rules[i]) { // destinations often have the same rules
-			continue
-		}
-		for _, n := range list {
-			if k := len(e.rules[i]); k > 0 && e.rules[i][k-1] < n { // sources mostly come in the order of their rules
-				e.rules[i] = append(e.rules[i], n)
-			} else if at, found := slices.BinarySearch(e.rules[i], n); !found && n != 0 {
-				e.rules[i] = slices.Insert(e.rules[i], at, n)
-			}
-		}
+// merge adds the rules and families of an entry with the same turn.
+func (e *entry) merge(other *entry) {
+	for i := range e.rules {
+		e.rules[i].unite(other.rules[i])
 	}
+	e.changedIn |= other.changedIn
+}
+
+// sourcesKey is equal for entries with the same key and sources, and seldom for others.
+type sourcesKey struct {
+	entryKey
+	hash int
 }
 
 // collector merges findings into few changes: first the sources of one destination, then
@@ -131,12 +137,12 @@ type collector struct {
 	turns   map[string]*turn
 	current []*entry // of the destination that is being compared
 	entries []*entry
-	byKey   map[entryKey][]*entry
+	byKey   map[sourcesKey][]*entry
 	listed  int // sources in entries
 }
 
 func newCollector() collector {
-	return collector{turns: map[string]*turn{}, byKey: map[entryKey][]*entry{}}
+	return collector{turns: map[string]*turn{}, byKey: map[sourcesKey][]*entry{}}
 }
 
 func (c *collector) turn(old, now string, opens bool, ports PortSet) *turn {
@@ -166,8 +172,11 @@ func (c *collector) record(from, to *group, found *[families]finding) {
 		e := c.current[i]
 		if len(e.from) == 0 || e.from[len(e.from)-1] != from {
 			e.from = append(e.from, from)
+			e.hash = 31*e.hash + from.number
 		}
-		e.addRules(found[f].rules)
+		for i, numbers := range found[f].rules {
+			e.rules[i].add(numbers)
+		}
 		e.changedIn |= 1 << f
 	}
 }
@@ -175,15 +184,15 @@ func (c *collector) record(from, to *group, found *[families]finding) {
 // finish must follow the last record of a destination.
 func (c *collector) finish(to *group) {
 	for _, e := range c.current {
-		similar := c.byKey[e.entryKey]
+		key := sourcesKey{e.entryKey, e.hash}
+		similar := c.byKey[key]
 		if i := slices.IndexFunc(similar, func(o *entry) bool { return slices.Equal(o.from, e.from) }); i >= 0 {
 			similar[i].to = append(similar[i].to, to)
-			similar[i].addRules(e.rules)
-			similar[i].changedIn |= e.changedIn
+			similar[i].merge(e)
 			continue
 		}
 		e.to = []*group{to}
-		c.entries, c.byKey[e.entryKey] = append(c.entries, e), append(similar, e)
+		c.entries, c.byKey[key] = append(c.entries, e), append(similar, e)
 		for _, from := range e.from {
 			c.listed += len(from.names)
 		}
@@ -207,8 +216,7 @@ func (c *collector) changes(clusters []*classifier) []Change {
 			key := twinKey{e.turn, strings.Join(from, "\n") + "\n\n" + strings.Join(to, "\n")}
 			if i, ok := twins[key]; ok { // the other family changes in the same way
 				out[i].Family = ""
-				entries[i].changedIn |= e.changedIn
-				entries[i].addRules(e.rules)
+				entries[i].merge(e)
 				continue
 			}
 			twins[key], change.Family = len(out), e.family.String()
@@ -216,7 +224,7 @@ func (c *collector) changes(clusters []*classifier) []Change {
 		out, entries = append(out, change), append(entries, e)
 	}
 	for i, e := range entries {
-		out[i].Old, out[i].New = clusters[0].outcome(e.turn.old, e.rules[0]), clusters[1].outcome(e.turn.now, e.rules[1])
+		out[i].Old, out[i].New = clusters[0].outcome(e.turn.old, e.rules[0].sorted()), clusters[1].outcome(e.turn.now, e.rules[1].sorted())
 		for f := range families {
 			if e.changedIn&(1<<f) != 0 {
 				out[i].Families = append(out[i].Families, f.String())
@@ -257,6 +265,7 @@ func endNames(groups []*group, f family) (names []string, bits int) {
 		}
 	}
 	bits = 129
+	names = slices.Grow(names, len(groups))
 	for _, r := range unite(regions) {
 		names, bits = append(names, regionName(r)), min(bits, r.Prefix.Bits())
 	}

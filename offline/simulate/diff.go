@@ -90,9 +90,10 @@ type differ struct {
 	Difference
 	collector
 	flips    map[flipKey]*flips
-	found    [][families]finding // of the current pair, by shift
-	most     int                 // listed sources
-	compared int                 // pairs of groups
+	lastFlip [families]keyedFlips // the next pair usually has the same one
+	found    [][families]finding  // of the current pair, by shift
+	most     int                  // listed sources
+	compared int                  // pairs of groups
 }
 
 func newDiffer(old, now *Cluster, q Query) *differ {

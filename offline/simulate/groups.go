@@ -40,6 +40,7 @@ func (q Query) Prefix() (netip.Prefix, bool) {
 // group holds ends that are of one class in each of one or two clusters.
 type group struct {
 	groupKey
+	number   int             // for hashes
 	names    []string        // of pods, hosts or entities
 	regions  []target.Region // instead of names
 	replicas bool            // a member stands for several pods
@@ -115,7 +116,7 @@ func newGrouping(q Query, plain bool, clusters ...*Cluster) *grouping {
 
 func (g *grouping) group(key groupKey) *group {
 	if g.byKey[key] == nil {
-		g.byKey[key] = &group{groupKey: key}
+		g.byKey[key] = &group{groupKey: key, number: len(g.groups)}
 		g.groups = append(g.groups, g.byKey[key])
 	}
 	return g.byKey[key]

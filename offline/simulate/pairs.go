@@ -53,9 +53,7 @@ func (d *differ) compareAll(batch []pair) {
 	for cluster := range d.clusters {
 		both.Go(func() {
 			for i := range batch {
-				for f := range families {
-					batch[i].links[cluster][f] = linkOf(batch[i].from.classes[cluster][f], batch[i].to.classes[cluster][f])
-				}
+				batch[i].links[cluster] = linksOf(batch[i].from.classes[cluster], batch[i].to.classes[cluster])
 			}
 		})
 	}
@@ -68,6 +66,15 @@ func (d *differ) compareAll(batch []pair) {
 			d.finish(p.to)
 		}
 	}
+}
+
+// linksOf returns the link of each family. Both addresses of a pod usually have the same class.
+func linksOf(from, to [families]*class) [families]link {
+	first := linkOf(from[ipv4], to[ipv4])
+	if from[ipv4] == from[ipv6] && to[ipv4] == to[ipv6] {
+		return [families]link{first, first}
+	}
+	return [families]link{first, linkOf(from[ipv6], to[ipv6])}
 }
 
 // sourceIndex finds the sources that a selector matches in either cluster.
@@ -190,7 +197,9 @@ func (d *differ) compare(p pair) {
 		}
 	}
 	for i := range found {
-		d.record(from, to, &found[i])
+		if found[i][ipv4].turn != nil || found[i][ipv6].turn != nil {
+			d.record(from, to, &found[i])
+		}
 	}
 }
 
@@ -199,16 +208,27 @@ type flipKey struct {
 	family  family
 }
 
+type keyedFlips struct {
+	key   flipKey
+	flips *flips
+}
+
 // flips holds the ports of each shift; nil means none.
 type flips [len(shifts)]*turn
 
 // flip compares two links on all ports.
 func (d *differ) flip(was, is link, f family) *flips {
 	key := flipKey{was.shape(), is.shape(), f}
-	out, ok := d.flips[key]
-	if ok {
-		return out
+	if last := &d.lastFlip[f]; last.flips == nil || last.key != key {
+		if d.flips[key] == nil {
+			d.flips[key] = d.newFlips(was, is, f)
+		}
+		last.key, last.flips = key, d.flips[key]
 	}
+	return d.lastFlip[f].flips
+}
+
+func (d *differ) newFlips(was, is link, f family) *flips {
 	cuts, asked := append(was.cuts(), is.cuts()...), map[portKey]bool{}
 	for _, p := range d.Ports {
 		cuts, asked[f.key(p)] = append(cuts, f.key(p), f.key(p)+1), true
@@ -219,7 +239,7 @@ func (d *differ) flip(was, is link, f family) *flips {
 			ports[i].add(r)
 		}
 	}
-	out = new(flips)
+	out := new(flips)
 	for i, set := range ports {
 		s := shifts[i]
 		if was.egress == unconnected {
@@ -229,6 +249,5 @@ func (d *differ) flip(was, is link, f family) *flips {
 			out[i] = d.turn(s.old, s.now, s.opens, set)
 		}
 	}
-	d.flips[key] = out
 	return out
 }
