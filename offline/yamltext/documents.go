@@ -65,7 +65,7 @@ func formatPart(text []byte) ([]byte, error) {
 	}
 	text = bytes.TrimLeft(text, "\n")
 	header := helmHeader.Find(text)
-	out, err := settle(text[len(header):])
+	out, err := settle(text[len(header):], docs)
 	if !slices.ContainsFunc(docs, isPolicy) && (err != nil || slices.ContainsFunc(docs, func(d *yaml.Node) bool { return holds(d, isRaggedBlock) })) {
 		return text, nil
 	}

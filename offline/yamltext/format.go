@@ -2,6 +2,7 @@ package yamltext
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -15,8 +16,8 @@ import (
 	"github.com/weirnet/weir/pkg/policy/k8s"
 )
 
-// settle formats a text until it stays the same, and checks that nothing is lost.
-func settle(text []byte) ([]byte, error) {
+// settle formats a text until it stays the same, and checks that nothing is lost. original is another reading of the text.
+func settle(text []byte, original []*yaml.Node) ([]byte, error) {
 	docs, err := read(text)
 	if err != nil {
 		return nil, err
@@ -24,6 +25,9 @@ func settle(text []byte) ([]byte, error) {
 	out, err := write(docs)
 	if err != nil {
 		return nil, err
+	}
+	if bytes.Equal(out, text) {
+		return out, nil
 	}
 	// Where comments stand may settle only in a second pass.
 	for range maxPasses {
@@ -35,7 +39,7 @@ func settle(text []byte) ([]byte, error) {
 			return nil, err
 		}
 		if bytes.Equal(out, again) {
-			if err := same(text, out); err != nil {
+			if err := cmp.Or(sameValues(original, docs), sameComments(text, out)); err != nil {
 				return nil, err
 			}
 			return out, nil
@@ -264,8 +268,8 @@ func plainWord(s string) bool {
 	return true
 }
 
-// same reports what the formatted text would have lost.
-func same(before, after []byte) error {
+// sameValues fails if the formatted documents mean something else.
+func sameValues(before, after []*yaml.Node) error {
 	a, err := values(before)
 	if err != nil {
 		return err
@@ -277,6 +281,11 @@ func same(before, after []byte) error {
 	if !reflect.DeepEqual(a, b) {
 		return errors.New("the formatted text would have another meaning; use a simpler form of YAML")
 	}
+	return nil
+}
+
+// sameComments reports a comment that the formatted text would have lost.
+func sameComments(before, after []byte) error {
 	lost := comments(before)
 	for c, n := range comments(after) {
 		lost[c] -= n
@@ -289,12 +298,8 @@ func same(before, after []byte) error {
 	return nil
 }
 
-// values reads the documents of a text as plain values.
-func values(text []byte) ([]any, error) {
-	docs, err := read(text)
-	if err != nil {
-		return nil, err
-	}
+// values returns documents as plain values.
+func values(docs []*yaml.Node) ([]any, error) {
 	var out []any
 	for _, d := range docs {
 		var v any

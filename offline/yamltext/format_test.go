@@ -1,6 +1,7 @@
 package yamltext
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -112,6 +113,12 @@ func TestFormatRefuses(t *testing.T) {
 }
 
 func TestWhatWouldBeLostIsRefused(t *testing.T) {
+	same := func(before, after []byte) error {
+		original, errBefore := read(before)
+		formatted, errAfter := read(after)
+		require.NoError(t, errors.Join(errBefore, errAfter))
+		return errors.Join(sameValues(original, formatted), sameComments(before, after))
+	}
 	require.NoError(t, same([]byte("a: 1 # x\n"), []byte("# x\na: 1\n")))
 	require.Error(t, same([]byte("a: 1 # x\n"), []byte("a: 1\n")))
 	require.Error(t, same([]byte("a: 1\nb: 2\n"), []byte("a: 1\n")))
