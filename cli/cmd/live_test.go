@@ -107,7 +107,7 @@ func TestLiveObjectsTellUnreadKindsFromAbsentOnes(t *testing.T) {
 	})
 	objects, err := live.Objects(t.Context())
 	require.NoError(t, err)
-	require.Regexp(t, "(?s)kind: Pod.*first.*kind: Pod.*second", string(objects.Text))
+	require.Regexp(t, `(?s)"kind":"Pod".*first.*"kind":"Pod".*second`, string(objects.Text))
 	require.NotContains(t, string(objects.Text), "password")
 	isPolicy := map[string]bool{}
 	for _, u := range objects.Unread {

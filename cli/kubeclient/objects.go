@@ -3,6 +3,7 @@ package kubeclient
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/weirnet/weir/pkg/policy/calico"
+	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/service/standin"
 	"github.com/weirnet/weir/pkg/source/kinds"
 )
@@ -102,7 +104,7 @@ func (c *Client) readKind(ctx context.Context, k kinds.Kind, served catalog) ([]
 		whole := object{"apiVersion": k.APIVersion(version), "kind": k.Name} // the items of built-in kinds lack them
 		maps.Copy(whole, o)
 		trim(k, whole, c.keepsConfiguration && !hasTemplate(whole))
-		document, err := yaml.Marshal(whole)
+		document, err := marshal(k, whole)
 		text = append(text, "---\n"...)
 		text = append(text, document...)
 		unwritten = errors.Join(unwritten, err)
@@ -118,6 +120,15 @@ func (c *Client) readKind(ctx context.Context, k kinds.Kind, served catalog) ([]
 }
 
 type object = map[string]any
+
+// marshal returns a document of YAML. Only policies are shown to people, so the other kinds stay JSON, which is much quicker.
+func marshal(k kinds.Kind, o object) ([]byte, error) {
+	if k.Stored {
+		return yaml.Marshal(o)
+	}
+	text, err := json.Marshal(o)
+	return append(k8s.JSONAsYAML(text), '\n'), err
+}
 
 // field returns the object at a path, or nil.
 func field(o object, path ...string) object {
