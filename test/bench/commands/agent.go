@@ -23,6 +23,11 @@ import (
 	"github.com/weirnet/weir/pkg/history"
 )
 
+const (
+	restSocket  = "weir.sock"
+	flowsSocket = "hubble.sock"
+)
+
 // agent stands in for one that has the history, the policies and the pods of a whole estate, and no recent flow.
 type agent struct {
 	observerpb.UnimplementedObserverHandler
@@ -41,9 +46,9 @@ func serveAgent(ctx context.Context, dir string, in input) (socket string, err e
 	}
 
 	var config net.ListenConfig
-	socket = filepath.Join(dir, "weir.sock")
+	socket = filepath.Join(dir, restSocket)
 	rest, errREST := config.Listen(ctx, "unix", socket)
-	flows, errFlows := config.Listen(ctx, "unix", filepath.Join(dir, "hubble.sock"))
+	flows, errFlows := config.Listen(ctx, "unix", filepath.Join(dir, flowsSocket))
 	if err := errors.Join(errREST, errFlows); err != nil {
 		return "", err
 	}
@@ -67,6 +72,10 @@ func (a *agent) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (a *agent) GetStatus(context.Context, *flowv1.GetStatusRequest) (*flowv1.GetStatusResponse, error) {
 	return &flowv1.GetStatusResponse{Nodes: []*flowv1.NodeStatus{{Name: "n1", State: "ok"}}}, nil
+}
+
+func (a *agent) ServerStatus(context.Context, *observerpb.ServerStatusRequest) (*observerpb.ServerStatusResponse, error) {
+	return &observerpb.ServerStatusResponse{}, nil
 }
 
 func (a *agent) GetNamespaces(context.Context, *observerpb.GetNamespacesRequest) (*observerpb.GetNamespacesResponse, error) {

@@ -52,6 +52,18 @@ var cases = []benchCase{
 	{command: "flows history"},
 	{command: "flows denied", code: 1},
 
+	// These ask the stand-in for an API server, and that for an agent through it.
+	{command: "policy suggest --live --output-dir live", shapes: []string{plain, oneNamespace}},
+	{command: "policy suggest --live --per-namespace"},
+	{command: "policy suggest --live --denied --for $web"},
+	{command: "policy lint --live"},
+	{command: "policy explain --live $web $db 5432", code: 1},
+	{command: "check enforcement --live -f head", shapes: judged},
+	{command: "check cluster"},
+	{command: "flows denied --live", code: 1},
+	{command: "ui --live", request: wholeMap},
+	{command: "ui --live -f head", request: "GET /api/unapplied"},
+
 	{command: "ui base", shapes: judged, request: "GET /api/table"},
 	{command: "ui base", request: "GET /api/stamp"},
 	{command: "ui base", request: "GET /api/flow?q=$namespace/web>$namespace/api:9000/TCP"},
@@ -76,17 +88,15 @@ var exemptions = map[string][]string{
 	"it starts pods, changes a cluster or sends packets": {
 		"lab", "check connectivity", "policy learn", "mesh join", "mesh leave", "encryption rotate",
 	},
-	"it prints or changes the state of one agent, and test/bench and test/scale measure the agent": {
+	"it prints or changes the state of single agents, and test/bench and test/scale measure the agent": {
 		"bpf", "config", "egress", "encryption status", "endpoint", "fqdn", "identity", "ip", "log", "node", "service", "source",
-		"status", "why", "policy apply", "policy delete", "policy get", "policy list", "policy status",
+		"status", "why", "check unmanaged", "policy apply", "policy delete", "policy get", "policy list", "policy status",
 	},
 	"it reads the buffer of flows, whose size is fixed, and BenchmarkDecodeAndFilter measures that": {
 		"observe", "monitor", "flows stats", "GET /api/stream",
 	},
-	"it needs an API server, for which this benchmark has no stand-in": {
-		"check cluster", "check unmanaged", "mesh status", "mesh mcs", "GET /api/unapplied",
-	},
-	"it serves the routes of weir ui, but needs an API server": {"serve-ui"},
-	"it copies files and answers without reading them":         {"sysdump", "dial-stdio"},
-	"it has no input": {"version", "input", "GET /api/{question}"},
+	"it needs a second cluster, and test/mesh measures the mesh": {"mesh status"},
+	"it serves the routes of weir ui --live, but only in a pod":  {"serve-ui"},
+	"it copies files and answers without reading them":           {"sysdump", "dial-stdio"},
+	"it has no input": {"version", "input", "mesh mcs", "GET /api/{question}"},
 }

@@ -4,8 +4,8 @@
 // of cases.go on them, once. It prints CPU time, peak memory and growth, with the worst first. A test compares the cases
 // with the tree of commands and with the page's routes, so each new one needs a case or an exemption.
 //
-// A case that needs an agent gets a stand-in with the cluster's history and policies (agent.go). Only the work of weir
-// is counted.
+// A case that needs an agent gets a stand-in with the cluster's history and policies (agent.go), and one with --live
+// also a stand-in for an API server (apiserver.go). Only the work of weir is counted.
 //
 // Ten times the workloads should cost at most 15 times the CPU time, unless the output grows faster. The aim for
 // 3,000 workloads is 5 s and 500 MiB. A missed aim is marked, but is no failure; a wrong exit code is one.

@@ -82,7 +82,7 @@ func run(ctx context.Context) error {
 	return nil
 }
 
-// measureRows fills in one column, with a stand-in for an agent that has the runner's input.
+// measureRows fills in one column, with stand-ins for an agent and an API server that have the runner's input.
 func (r runner) measureRows(ctx context.Context, rows []*row, column int, scratch string) error {
 	ctx, stopAgent := context.WithCancel(ctx)
 	defer stopAgent()
@@ -92,6 +92,10 @@ func (r runner) measureRows(ctx context.Context, rows []*row, column int, scratc
 		return err
 	}
 	if r.socket, err = serveAgent(ctx, sockets, r.in); err != nil {
+		return err
+	}
+
+	if r.kubeconfig, err = serveAPI(ctx, sockets, r.in); err != nil {
 		return err
 	}
 

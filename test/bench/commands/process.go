@@ -46,6 +46,8 @@ type runner struct {
 	limit  time.Duration // of CPU time
 	socket string        // of the stand-in for an agent
 	in     input
+
+	kubeconfig string // of the stand-in for an API server
 }
 
 // process is a running weir.
@@ -59,13 +61,13 @@ type process struct {
 	memory    atomic.Int64 // the highest peak that was seen
 }
 
-// start gives the process no environment, so that it finds neither a cluster nor the machine's agent.
+// start gives the process its own environment, so that it finds neither the user's cluster nor the machine's agent.
 func (r runner) start(ctx context.Context, arguments string) (*process, error) {
 	p := &process{}
 	ctx, p.stop = context.WithTimeout(ctx, maxWait)
 	p.Cmd = exec.CommandContext(ctx, r.binary, strings.Fields(arguments)...)
 	p.Dir, p.Stderr = r.in.dir, &p.stderr
-	p.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + r.in.dir, "WEIR_SOCKET_PATH=" + r.socket}
+	p.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + r.in.dir, "WEIR_SOCKET_PATH=" + r.socket, "KUBECONFIG=" + r.kubeconfig}
 
 	stdout, err := p.StdoutPipe()
 	if err == nil {
