@@ -1,6 +1,7 @@
 package l7
 
 import (
+	"bytes"
 	"fmt"
 	"net/netip"
 	"os"
@@ -109,8 +110,19 @@ func startConfigured(t testing.TB, ns lab.Netns, file string, server netip.Addr,
 	cmd := exec.Command(words[0], words[1:]...)
 	cmd.Dir, cmd.Stderr = t.TempDir(), os.Stderr
 	require.NoError(t, os.WriteFile(filepath.Join(cmd.Dir, "config"), []byte(strings.ReplaceAll(string(config), "@SERVER@", server.String())), 0o600))
+
+	// dnsdist reports its problems on the standard output. HAProxy has its access log there, whose writing is not measured.
+	var output bytes.Buffer
+	if words[0] != "haproxy" {
+		cmd.Stdout, cmd.WaitDelay = &output, time.Second
+	}
 	require.NoError(t, ns.Do(cmd.Start), "servers.sh provides the programs")
-	t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
+	t.Cleanup(func() {
+		_, _ = cmd.Process.Kill(), cmd.Wait()
+		if t.Failed() {
+			t.Logf("%s (%s) has printed:\n%s", words[0], cmd.ProcessState, &output)
+		}
+	})
 	return cmd.Process.Pid
 }
 
