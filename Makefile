@@ -19,6 +19,8 @@ CONCURRENT += ./operator/mesh/{importer,services} ./pkg/mesh/{inquiry,peers} ./p
 CONCURRENT += ./speaker/gossip ./pkg/history/{opendenials,recorder}
 # The tests on kubelets and in guests have targets of their own.
 SUBJECTS := $(filter-out arch kube kernels machines,$(sort $(patsubst test/%/,%,$(dir $(wildcard test/*/*_test.go)))))
+# A cluster with kubelets needs two cores for its load, so the tests take turns on a small machine.
+SIDE_BY_SIDE = -parallel $$(($$(nproc) < 4 ? 1 : 2))
 L7_SERVERS = $$(test/l7/servers.sh)
 CROSS ?= darwin-amd64 windows-amd64
 PLATFORMS ?= linux-amd64 linux-arm64 darwin-amd64 darwin-arm64 windows-amd64
@@ -294,7 +296,7 @@ kube: kube-node # install Kubernetes, and build containerd, the upstream Network
 	@test/kube/programs.sh specs
 
 test-kube: kube image # install Weir on a real kubelet and run the upstream specs; FOCUS=REGEXP chooses some (root)
-	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -parallel 2 -timeout 4h -run "$(CLUSTER)" -skip "^(TestDay|TestChained|TestConformance|TestEncryption|TestEdge|TestEgress|TestMesh|TestMultiCluster|TestPublish|TestUI)" ./test/kube
+	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v $(SIDE_BY_SIDE) -timeout 4h -run "$(CLUSTER)" -skip "^(TestDay|TestChained|TestConformance|TestEncryption|TestEdge|TestEgress|TestMesh|TestMultiCluster|TestPublish|TestUI)" ./test/kube
 
 # It has a cache of its own, so the other targets keep their Kubernetes.
 .PHONY: test-newest
@@ -343,9 +345,8 @@ conformance: kube image # run the conformance suite of network-policy-api on two
 conformance-mcs: kube image # run the conformance suite of the Multi-Cluster Services API on two clusters (root)
 	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -timeout 2h -run ^TestMultiClusterServicesConformance ./test/kube
 
-# A cluster needs two cores for its load, so the days with and without kube-proxy take turns on a small machine.
 day: kube-node image # 20 minutes of load, rollouts, an upgrade and a reboot on two kubelets; FORM=short takes three (root)
-	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v -parallel $$(($$(nproc) < 4 ? 1 : 2)) -timeout 2h -run "^TestDay$(CLUSTER)" ./test/kube
+	@WEIR_KERNEL_TESTS=1 $(GO) test -tags kube -count=1 -v $(SIDE_BY_SIDE) -timeout 2h -run "^TestDay$(CLUSTER)" ./test/kube
 
 lint: go npm ## gofmt, go vet, the architecture, and the linters of new files
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); exit 1; }

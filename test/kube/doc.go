@@ -2,7 +2,7 @@
 //
 // # What
 //
-// The tests of "make test-kube" run side by side, and install Weir by the commands of docs/kubernetes.md or by Helm:
+// The tests of "make test-kube" install Weir by the commands of docs/kubernetes.md or by Helm:
 //
 //	OnTwoSubnets      the manifest on two nodes whose firewalls drop forwarded packets, behind a router that drops the addresses
 //	                  of pods; a rollout behind a node port, and Kubernetes' own NetworkPolicy specs
