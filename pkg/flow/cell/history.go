@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/cilium/hive/cell"
 	"github.com/cilium/statedb"
@@ -137,6 +138,11 @@ func (n *recordedNode) Position() string {
 	}
 	id, _ := ring.ID()
 	return fmt.Sprintf("%s/%d/%d", n.config.Boot, id, file.ModTime().UnixNano())
+}
+
+// leavePosition changes the Position, so that the next agent reports a gap unless this one saves the history.
+func (n *recordedNode) leavePosition() {
+	_ = os.Chtimes(n.config.lossesFile(), time.Time{}, time.Now()) // without the file there is no position
 }
 
 func (n *recordedNode) SelectedKeys() map[string]bool {

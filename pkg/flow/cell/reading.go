@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/cilium/hive/cell"
+	"golang.org/x/sync/errgroup"
 
+	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/flow/monitor"
 	"github.com/weirnet/weir/pkg/history/recorder"
 	"github.com/weirnet/weir/pkg/ipcache"
@@ -32,36 +34,48 @@ func announcePods(_ context.Context, known podsKnown) error {
 type reading struct {
 	cell.In
 	Events    *monitor.Source
+	Maps      *pinned.Maps
 	Known     podsKnown
 	Addresses *ipcache.IPCache
 	Recorded  *recordedNode
 	Recorder  *recorder.Recorder
 }
 
-// readEvents leaves the events in the kernel until their pods can be named, because a flow gets its names only once.
+// readEvents lets the events wait until their pods can be named, because a flow gets its names only once.
 func readEvents(ctx context.Context, m reading) error {
 	defer close(m.Recorded.ended)
 
-	waiting, cancel := context.WithTimeout(ctx, namesWait)
-	defer cancel()
-	select {
-	case <-m.Known:
-		_ = m.Addresses.WaitSynced(waiting) // its entries have no pods before its first round; it reports its own faults
-	case <-waiting.Done():
-	}
-
-	if ctx.Err() != nil {
-		return nil
+	isLate, err := m.awaitNames(ctx)
+	if err != nil || ctx.Err() != nil {
+		return err
 	}
 
 	var naming sync.WaitGroup
 	defer naming.Wait()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	if waiting.Err() != nil {
+	if isLate {
 		naming.Go(func() { m.nameRowsLater(ctx) })
 	}
 	return m.Events.Run(ctx)
+}
+
+// awaitNames waits for at most namesWait, and keeps the ring from overflowing meanwhile.
+func (m reading) awaitNames(ctx context.Context) (isLate bool, _ error) {
+	waiting, cancel := context.WithTimeout(ctx, namesWait)
+	defer cancel()
+	var spilling errgroup.Group
+	spilling.Go(func() error { return m.Maps.Events.Spill(waiting, m.Recorded.leavePosition) })
+
+	select {
+	case <-m.Known:
+		_ = m.Addresses.WaitSynced(waiting) // its entries have no pods before its first round; it reports its own faults
+	case <-waiting.Done():
+	}
+
+	isLate = waiting.Err() != nil
+	cancel()
+	return isLate, spilling.Wait()
 }
 
 // nameRowsLater completes the rows of the history once the pods are known.
@@ -71,7 +85,7 @@ func (m reading) nameRowsLater(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	_ = m.Addresses.WaitSynced(ctx) // as in readEvents
+	_ = m.Addresses.WaitSynced(ctx) // as in awaitNames
 
 	rows := m.Recorded.rows
 	m.Recorder.NamePods(ctx, func(name string, addr netip.Addr) *workload.Pod {

@@ -34,6 +34,8 @@ type Map struct {
 	path string
 	idle chan struct{} // Run receives from it whenever it has read all records
 
+	spilled [][]byte // see Spill
+
 	former atomic.Pointer[ebpf.Map] // ring of another size; nil: no program writes to another than m
 	ended  atomic.Bool              // nor does any write to former
 }
@@ -101,6 +103,10 @@ func (e *Map) Run(ctx context.Context, fn func(record []byte)) error {
 		}
 		defer old.Close()
 	}
+	for _, record := range e.spilled {
+		fn(record)
+	}
+	e.spilled = nil
 	for pause := busy; ctx.Err() == nil; {
 		if former := e.former.Load(); former != nil {
 			ended := e.ended.Load() // before the last look
