@@ -260,7 +260,7 @@ func (s *podScope) put(o *v1alpha1.WeirEndpointSlice) {
 
 	if s.isListed { // the first list does not say how old its renewal is
 		s.renewedAt = time.Now()
-		s.m.markRenewal()
+		s.m.markRenewal(renewal)
 	}
 	s.lastRenewal = renewal
 	s.foreign.ageOrphans()

@@ -78,12 +78,12 @@ func (f *fixture) slice(name string, spec v1alpha1.SliceSpec) v1alpha1.WeirEndpo
 
 // renewal returns a new one, which the former agent has seen some time ago.
 func (f *fixture) renewal(age time.Duration) v1alpha1.WeirEndpointSlice {
-	mark, seen := filepath.Join(f.cfg.DataDir, renewalMark), time.Now().Add(-age)
-	require.NoError(f.t, os.WriteFile(mark, nil, 0o600))
-	require.NoError(f.t, os.Chtimes(mark, seen, seen))
-
 	head := f.slice(v1alpha1.PublisherSlice, v1alpha1.SliceSpec{Publisher: &v1alpha1.Publisher{}})
 	head.Spec.Publisher.Renewal = int64(f.version)
+
+	mark, seen := filepath.Join(f.cfg.DataDir, renewalMark), time.Now().Add(-age)
+	require.NoError(f.t, os.WriteFile(mark, []byte(strconv.Itoa(f.version)), 0o600))
+	require.NoError(f.t, os.Chtimes(mark, seen, seen))
 	return head
 }
 
@@ -131,7 +131,17 @@ func TestAnAgentStartsWithAllPodsUnlessARecentRenewalVouchesForTheSlices(t *test
 		"renewed":       {func(f *fixture) list { return list{f.renewal(RenewEvery)} }, fromSlices},
 		"long ago":      {func(f *fixture) list { return list{f.renewal(time.Minute)} }, fromServer},
 		"in the future": {func(f *fixture) list { return list{f.renewal(-time.Minute)} }, fromServer},
-		"no operator":   {func(*fixture) list { return nil }, fromServer},
+		"six times in the minute since": {func(f *fixture) list {
+			renewal := f.renewal(time.Minute)
+			renewal.Spec.Publisher.Renewal += 6
+			return list{renewal}
+		}, fromSlices},
+		"twice in the minute since": {func(f *fixture) list {
+			renewal := f.renewal(time.Minute)
+			renewal.Spec.Publisher.Renewal += 2
+			return list{renewal}
+		}, fromServer},
+		"no operator": {func(*fixture) list { return nil }, fromServer},
 		"a node has left the store since": {func(f *fixture) list {
 			renewal := f.renewal(0)
 			return list{f.slice("n2-0", v1alpha1.SliceSpec{Node: "n2", PodsRemain: true}), renewal}
