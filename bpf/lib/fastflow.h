@@ -131,14 +131,16 @@ static __always_inline bool ride_to_pod(const void *frame, const __u8 family, co
 	return true;
 }
 
-/* Whether the entry is of an open connection that kube-proxy translates. In any other state, the
- * client's port may have a newer connection that Weir translates. */
+/* Whether the entry is of an open connection or an answered flow that kube-proxy translates. In any other
+ * state, the client's port may have a newer one that Weir translates. */
 static __always_inline bool is_left_to_kube_proxy(const struct ct_entry *e, const __u8 protocol)
 {
 #ifdef CHAINED
-	const __u32 open = CT_PRESUMED | CT_SEEN_REPLY | CT_ESTABLISHED;
+	const __u32 answered = CT_PRESUMED | CT_SEEN_REPLY, open = answered | CT_ESTABLISHED;
 
-	return protocol == IPPROTO_TCP && (e->flags & (open | CT_CLOSING)) == open && !has_flag(NODE_CONFIG, CONFIG_BALANCED | CONFIG_AUDIT_PROXY);
+	if (protocol != IPPROTO_TCP)
+		return (e->flags & answered) == answered && is_passive(e->endpoint[0]);
+	return (e->flags & (open | CT_CLOSING)) == open && !has_flag(NODE_CONFIG, CONFIG_BALANCED | CONFIG_AUDIT_PROXY);
 #else
 	(void)e, (void)protocol;
 	return false;
