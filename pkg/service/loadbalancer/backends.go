@@ -99,9 +99,14 @@ func (bs Backends) Draining() (out Backends) {
 
 // narrow applies the traffic policy of a field, the conditions, the paths and affinity for peers and the hints, in this order.
 func (p *planner) narrow(all candidates, localOnly bool, field string) Backends {
+	return p.narrowOn(p.Node, all, localOnly, field)
+}
+
+// narrowOn is narrow with another node as the local one.
+func (p *planner) narrowOn(node string, all candidates, localOnly bool, field string) Backends {
 	cs := slices.Clone(all)
 	if localOnly {
-		cs.keep(func(c candidate) bool { return c.Node == p.Node }, "it is not on this node, and "+field+" is Local")
+		cs.keep(func(c candidate) bool { return c.Node == node }, "it is not on this node, and "+field+" is Local")
 	}
 	cs.keep(func(c candidate) bool { return c.Condition != workload.NotReady || c.Standby }, "it is not ready")
 	cs.chooseInMesh()

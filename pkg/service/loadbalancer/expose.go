@@ -2,6 +2,7 @@ package loadbalancer
 
 import (
 	"cmp"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -47,6 +48,8 @@ type wish struct {
 	Frontend
 	of    *Service
 	entry *entry // set in Planner.wishes
+
+	onlyForPods bool // another node serves the other clients
 }
 
 // winner returns the wish that gets an address and port: by kind, then that of its present owner, then the first.
@@ -69,10 +72,9 @@ func (p *planner) winner(rivals []wish) wish {
 func (p *planner) grantWish(s *Service, w, winner wish) {
 	at := w.Frontend.Frontend
 	wins := winner.of == w.of && winner.Kind == w.Kind
-	anyNode := at == at.AtAnyNode()
 
 	switch {
-	case !p.Full || anyNode: // whoever serves the outside clients reports a conflict
+	case !p.Full || w.onlyForPods: // whoever serves the outside clients reports a conflict
 		if wins && (!p.Full || !p.isTunnel(at.Proto, at.Addr.Port())) {
 			s.expose(w.Frontend)
 		}
@@ -86,7 +88,8 @@ func (p *planner) grantWish(s *Service, w, winner wish) {
 		s.refusef("%s is refused: it belongs to %s", at, winner.of.Key())
 	case wins && !hasFrontend(s.Frontends, at):
 		s.Frontends = append(s.Frontends, w.Frontend)
-		if w.Kind == LoadBalancer || w.Kind == ExternalIP {
+		isLocalPort := w.Kind == NodePort && w.Outside != nil && w.Outside.LocalOnly // it is not listed for any node
+		if w.Kind == LoadBalancer || w.Kind == ExternalIP || isLocalPort {
 			s.expose(w.Frontend)
 		}
 	}
@@ -137,7 +140,7 @@ func (p *planner) portAddresses() (out nodeAddresses) {
 
 // nodePorts returns the wishes for the node port of w, and tells the Service whom they leave out.
 // The texts name no node, so that all nodes report the same.
-func (p *planner) nodePorts(w wish, own nodeAddresses, port uint16) []wish {
+func (p *planner) nodePorts(w wish, cs candidates, own nodeAddresses, port uint16) []wish {
 	if port == 0 {
 		return nil
 	}
@@ -157,7 +160,34 @@ func (p *planner) nodePorts(w wish, own nodeAddresses, port uint16) []wish {
 	default:
 		appendOnce(&s.Notices, guarded)
 	}
-	return w.on(NodePort, append(slices.Clip(own.nodePorts), w.AtAnyNode().Addr.Addr()), ipv4, port)
+
+	here := w.on(NodePort, own.nodePorts, ipv4, port)
+	w.onlyForPods = true
+	if p.Full && w.Outside.LocalOnly {
+		return append(here, p.atBackendNodes(w, cs, port)...)
+	}
+	return append(here, w.on(NodePort, []netip.Addr{w.AtAnyNode().Addr.Addr()}, ipv4, port)...)
+}
+
+// addressesOfNodes stands in planner.asked for the addresses of all nodes.
+var addressesOfNodes netip.Addr
+
+// atBackendNodes returns the wishes for a node port with externalTrafficPolicy Local on other nodes. A pod is an
+// outside client there, so it gets only the backends of the node that it calls. A node without any drops its packets.
+func (p *planner) atBackendNodes(w wish, cs candidates, port uint16) (out []wish) {
+	p.asked = append(p.asked, addressesOfNodes)
+	byNode := map[string]candidates{}
+	for _, c := range cs {
+		byNode[c.Node] = append(byNode[c.Node], c)
+	}
+	delete(byNode, p.Node)
+
+	for _, node := range slices.Sorted(maps.Keys(byNode)) {
+		addresses := slices.DeleteFunc(slices.Clone(p.addressesOf[node]), func(a netip.Addr) bool { return workload.NoHostAddress(a) != "" })
+		w.Backends = p.narrowOn(node, byNode[node], true, "externalTrafficPolicy")
+		out = append(out, w.on(NodePort, addresses, w.Addr.Addr().Is4(), port)...)
+	}
+	return out
 }
 
 // forAll returns the wish without source ranges.
@@ -211,7 +241,7 @@ func (p *planner) exposures(s *Service, own nodeAddresses) (out []wish) {
 		if !p.Full { // kube-proxy checks only the clients of load balancers
 			atExternalIPs = w.forAll()
 		}
-		wishes := slices.Concat(p.nodePorts(w, own, e.NodePorts[i]), w.on(LoadBalancer, balancers, ipv4, f.Addr.Port()), atExternalIPs.on(ExternalIP, external, ipv4, f.Addr.Port()))
+		wishes := slices.Concat(p.nodePorts(w, cs, own, e.NodePorts[i]), w.on(LoadBalancer, balancers, ipv4, f.Addr.Port()), atExternalIPs.on(ExternalIP, external, ipv4, f.Addr.Port()))
 		if p.Full && e.NodePorts[i] == 0 && len(e.LoadBalancers)+len(e.ExternalIPs) == 0 && !s.FromAPIServer {
 			s.Problemf("spec.ports[%d] has no nodePort, and Weir assigns none", i)
 		}

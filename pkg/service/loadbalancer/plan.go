@@ -46,7 +46,7 @@ type Service struct {
 	*workload.Service
 	Frontends []Frontend // by kind, address and port; the cluster IPs come first
 	// Exposed are its load balancers, external IPs and node ports for the pods of this node, in every mode. A node
-	// port is here once for each family; see workload.Frontend.AtAnyNode.
+	// port is here once for each family; see workload.Frontend.AtAnyNode. But see atBackendNodes.
 	Exposed  []Frontend
 	Health   *Health  // nil: it has no health check
 	OfPod    bool     // it is no Service, but the host ports of a pod
@@ -117,6 +117,8 @@ type planner struct {
 	proved    func(netip.Addr) bool             // see SetProvedPaths
 	outdated  []string                          // see SetOutdatedPeers
 	listed    []netip.Addr                      // in the object of this node
+
+	addressesOf map[string][]netip.Addr // by node
 
 	// serviceBlocks has each block in which a Service has ever got a cluster IP. A backend elsewhere
 	// cannot be one, so it needs no place in Planner.users. That is true of nearly all backends.

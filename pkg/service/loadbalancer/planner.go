@@ -63,6 +63,7 @@ func NewPlanner(c Cluster) *Planner {
 			serviceAt: map[netip.Addr]string{},
 
 			serviceBlocks: map[netip.Prefix]bool{},
+			addressesOf:   map[string][]netip.Addr{},
 		},
 		imports:   map[string][]*entry{},
 		hostPods:  map[*workload.Pod]*entry{},
@@ -188,6 +189,11 @@ func (p *Planner) SetNode(old, now *workload.Node) {
 	if !slices.Equal(was.Addresses, is.Addresses) {
 		p.countAddresses(p.nodeAt, was.Addresses, -1)
 		p.countAddresses(p.nodeAt, is.Addresses, 1)
+		p.touch(addressesOfNodes)
+		p.addressesOf[name] = is.Addresses
+		if len(is.Addresses) == 0 {
+			delete(p.addressesOf, name)
+		}
 	}
 	if !slices.Equal(was.PodCIDRs, is.PodCIDRs) {
 		p.countPools(was.PodCIDRs, -1)
