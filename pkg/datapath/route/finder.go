@@ -49,8 +49,8 @@ func (f *Finder) NextHop(a netip.Addr) (router netip.Addr, ok bool) {
 // and this mark. It returns 0 if there is no route, or if it has several next hops or an MTU of its own.
 func (f *Finder) PlainDevice(from, to netip.Addr, mark uint32) (index int) {
 	ends := markedEnds{from, to, mark}
-	if index = f.devices[ends]; index != 0 {
-		return index
+	if known := f.devices[ends]; known != 0 {
+		return known
 	}
 
 	question := questionFor(to, from, unix.RTM_F_FIB_MATCH)
