@@ -36,6 +36,9 @@ func (m *Mirror) StoredRecord() string {
 	if len(m.unstored) > 0 {
 		_ = m.storeRecord() // storeRecords repeats it, and reports a failure
 	}
+
+	m.storing.Lock() // so does a write that has begun
+	defer m.storing.Unlock()
 	text, _ := os.ReadFile(filepath.Join(m.cfg.DataDir, Dir, recordFile)) // New has reported damage
 	return string(text)
 }
