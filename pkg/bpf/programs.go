@@ -2,6 +2,7 @@ package bpf
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/cilium/ebpf"
 )
@@ -13,7 +14,8 @@ type Program interface {
 }
 
 // SetPrograms fills the first slots of a program array and empties the others. It reports whether they differed.
-func SetPrograms(array *ebpf.Map, programs []Program) (changed bool, _ error) {
+// name is that of the array, for errors.
+func SetPrograms(array *ebpf.Map, name string, programs []Program) (changed bool, _ error) {
 	for slot := range array.MaxEntries() {
 		var held, wanted uint32
 		if int(slot) < len(programs) {
@@ -31,7 +33,7 @@ func SetPrograms(array *ebpf.Map, programs []Program) (changed bool, _ error) {
 			err = array.Put(slot, programs[slot].Handle())
 		}
 		if err != nil {
-			return changed, err
+			return changed, fmt.Errorf("write %s: %w", name, err)
 		}
 		changed = true
 	}

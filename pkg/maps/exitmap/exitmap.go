@@ -103,8 +103,5 @@ func (m *Maps) SetConfig(c Config) (changed bool, _ error) {
 
 // SetPrograms fills the first slots and empties the others. It reports whether they differed.
 func (m *Maps) SetPrograms(programs []bpf.Program) (changed bool, err error) {
-	if changed, err = bpf.SetPrograms(m.programs, programs); err != nil {
-		err = fmt.Errorf("write %s: %w", ProgramsName, err)
-	}
-	return changed, err
+	return bpf.SetPrograms(m.programs, ProgramsName, programs)
 }

@@ -1,8 +1,6 @@
 package nodemap
 
 import (
-	"fmt"
-
 	"github.com/cilium/ebpf"
 
 	"github.com/weirnet/weir/pkg/bpf"
@@ -27,8 +25,5 @@ func OpenDatagrams(root bpf.Root) (Datagrams, error) {
 
 // SetPrograms fills the map, or empties it. It reports whether that differed.
 func (d Datagrams) SetPrograms(programs []bpf.Program) (changed bool, err error) {
-	if changed, err = bpf.SetPrograms(d.Map, programs); err != nil {
-		err = fmt.Errorf("write %s: %w", DatagramsName, err)
-	}
-	return changed, err
+	return bpf.SetPrograms(d.Map, DatagramsName, programs)
 }

@@ -2,7 +2,6 @@ package nodemap
 
 import (
 	"errors"
-	"fmt"
 	"net/netip"
 
 	"github.com/cilium/ebpf"
@@ -51,10 +50,7 @@ func (f *Forwarding) Close() error { return errors.Join(f.programs.Close(), f.ap
 
 // SetPrograms fills weir_forwarding, or empties it. It reports whether that differed.
 func (f *Forwarding) SetPrograms(programs []bpf.Program) (changed bool, err error) {
-	if changed, err = bpf.SetPrograms(f.programs, programs); err != nil {
-		err = fmt.Errorf("write %s: %w", ForwardingName, err)
-	}
-	return changed, err
+	return bpf.SetPrograms(f.programs, ForwardingName, programs)
 }
 
 // SetAPIServers replaces the addresses that no forwarded client may have. It reports whether they differed.
