@@ -66,7 +66,7 @@ var texts = map[Reason]text{
 	TunnelSource:      {"tunnel-source", "A packet from the tunnel was not sent by the node that has its inner source", "It is forged, or that node's address is new here; see `weir node list`."},
 	TunnelIdentity:    {"tunnel-identity", "A packet from the tunnel has another identity than this node knows for its source, or an invalid one", "If this lasts, see in `weir status` whether both nodes reach the shared store."},
 	NoConfig:          {"no-endpoint-config", "The endpoint has no configuration entry yet", "Run `weir endpoint get` and look at its state."},
-	FragNotFound:      {"fragment-without-first", "A later fragment of a packet arrived before the first one, or too long after it", "The sender usually retransmits; lower the packet size below the MTU to avoid fragments."},
+	FragNotFound:      {"fragment-without-first", "The first fragment of this packet was dropped, has not arrived yet, or came too long ago", "Look for another drop between the same addresses; if there is none, lower the packet size below the MTU to avoid fragments."},
 	ForbiddenICMP6:    {"forbidden-icmpv6", "Router advertisements, redirects and similar ICMPv6 messages may not pass", "A pod has no reason to send them; find the sender with tcpdump."},
 	PolicyDeny:        {"policy-deny", "A deny rule matches", "Run `weir why SRC DST:PORT` to see which one."},
 	VLAN:              {"vlan", "The frame carries a VLAN tag", "Remove the VLAN interface inside the pod."},
