@@ -22,16 +22,17 @@ func TestANodePortDropsAllFragmentsOfADatagramThatItRefuses(t *testing.T) {
 		e.serve(netip.AddrPortFrom(frontend, 81), netip.AddrPortFrom(backend, 8080))
 		e.put("weir_services", lbAddrOf(frontend, 81, unix.IPPROTO_UDP), [3]uint64{}) // no backend
 
-		dropped := func(port uint16) (later []bool) {
+		laterDropped := func(port uint16) []bool {
+			var dropped []bool
 			p := between(nil, client, frontend).udp(40000, port, string(make([]byte, 3000)))
 			p.dstMAC = [6]byte{} // of the loopback device
 			for _, frame := range fragments(t, p, port, 1200, 1200) {
-				later = append(later, e.outcome(e.coll.Programs["weir_from_outside"], e.state(), frame).Verdict == actShot)
+				dropped = append(dropped, e.outcome(e.coll.Programs["weir_from_outside"], e.state(), frame).Verdict == actShot)
 			}
-			return later[1:] // the first may become an ICMP error
+			return dropped[1:] // the first may become an ICMP error
 		}
-		assert.Equal(t, []bool{false, false}, dropped(80), "%s, served", f)
-		assert.Equal(t, []bool{true, true}, dropped(81), "%s, refused", f)
-		assert.Equal(t, []bool{false, false}, dropped(82), "%s, no Service", f)
+		assert.Equal(t, []bool{false, false}, laterDropped(80), "%s, served", f)
+		assert.Equal(t, []bool{true, true}, laterDropped(81), "%s, refused", f)
+		assert.Equal(t, []bool{false, false}, laterDropped(82), "%s, no Service", f)
 	}
 }

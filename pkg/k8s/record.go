@@ -37,7 +37,7 @@ func (m *Mirror) StoredRecord() string {
 		_ = m.storeRecord() // storeRecords repeats it, and reports a failure
 	}
 
-	m.storing.Lock() // so does a write that has begun
+	m.storing.Lock() // waits for a write that storeRecords has already begun
 	defer m.storing.Unlock()
 	text, _ := os.ReadFile(filepath.Join(m.cfg.DataDir, Dir, recordFile)) // New has reported damage
 	return string(text)

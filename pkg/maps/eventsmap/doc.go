@@ -24,8 +24,7 @@
 //
 // The ring is recognised by its pin path <root>/maps/weir_events; records that
 // came while no agent ran are read first, and Spill makes room until the agent can take them.
-// If another size is asked for, a new ring
-// takes the pin over, and Run reads the former one beside it until TakeOver says that
+// If another size is asked for, a new ring takes the pin over, and Run reads the former one beside it until TakeOver says that
 // no program writes to it any more; then it is read to the end and removed. The kernel
 // stores how far a ring was read, so no record is read twice, even if an agent is killed.
 //

@@ -46,7 +46,8 @@ type Service struct {
 	*workload.Service
 	Frontends []Frontend // by kind, address and port; the cluster IPs come first
 	// Exposed are its load balancers, external IPs and node ports for the pods of this node, in every mode. A node
-	// port is here once for each family; see workload.Frontend.AtAnyNode. But see atBackendNodes.
+	// port is here once for each family; see workload.Frontend.AtAnyNode. Without kube-proxy, one with
+	// externalTrafficPolicy Local is here for this node and for each other one with a backend instead.
 	Exposed  []Frontend
 	Health   *Health  // nil: it has no health check
 	OfPod    bool     // it is no Service, but the host ports of a pod
