@@ -134,23 +134,23 @@ func TestAFlowFindsAPodThatWasAway(t *testing.T) {
 	})
 }
 
-var historySeed = flag.Uint64("history", 0, "the seed of TestTheFastPathChangesNoResult; 0: a random one")
+var historySeed = flag.Uint64("history", 0, "the seed of TestTheFastPathChangesNoResult; 0: a fixed one, and a random one in the soak")
 
 // Two nodes live through the same random history, one of them without the fast path.
 // Verdicts, frames, events, flows, translations, backups and counters must be the same after every packet.
 func TestTheFastPathChangesNoResult(t *testing.T) {
 	testutils.Kernel(t, testutils.Tool("clang-19"))
 	both(t, func(t *testing.T, f family) {
-		seed := cmp.Or(*historySeed, rand.Uint64())
+		seed, steps := uint64(1), 10_000
+		if testmode.Long() {
+			seed, steps = rand.Uint64(), 100_000
+		}
+		seed = cmp.Or(*historySeed, seed)
 		t.Logf("-history %d", seed)
 		fast, full := newHistory(t, f, seed), newHistory(t, f, seed)
 		full.dropFastPath()
 		full.fullPath = true
 		acts := map[uint32]int{}
-		steps := 10_000
-		if testmode.Long() {
-			steps = 100_000
-		}
 		for step := range steps {
 			got, want := fast.step(step), full.step(step)
 			if !reflect.DeepEqual(got, want) {
@@ -158,8 +158,9 @@ func TestTheFastPathChangesNoResult(t *testing.T) {
 			}
 			acts[got.act]++
 		}
+		t.Logf("packets by verdict: %v", acts)
 		if min(acts[actOK], acts[actShot], acts[actRedirect]) < steps/10 {
-			t.Errorf("packets by verdict: %v; the test proves little", acts)
+			t.Error("a verdict is rare, so the test proves little")
 		}
 		for slot := uint32(1); slot <= slotMixed; slot++ {
 			require.Equal(t, full.judged(slot), fast.judged(slot), "packets that the rules of slot %d judged", slot)
