@@ -3,6 +3,7 @@ package services
 import (
 	"fmt"
 	"net/http"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -36,11 +37,13 @@ func TestOutsideClientsOfKubeProxy(t *testing.T) {
 	})
 	run("a client gains no right at a pod of another node", func() { k.clientIsWorld(k.far); k.addressIsHidden(k.far) })
 	run("nor at a pod of this node", func() { k.clientIsWorld(k.near); k.addressIsHidden(k.near) })
+	run("a client learns the MTU that the node has learned", k.learnedMTU)
 
 	second := apiserver.Run(t, k.api.KubeProxy(string(k.n2.ns), "n2", apiserver.NFTables), filepath.Join(t.TempDir(), "kube-proxy.log"))
 	defer second.Kill()
 	k.restartAll("--routing=vxlan")
 	run("nor through the tunnel", func() { k.clientIsWorld(k.far) })
+	run("a client learns the MTU that the node has learned for the tunnel", k.learnedMTU)
 	run("with the tunnel, rules by address see the client on any node", func() {
 		k.enforce("ingress: [{fromEntities: [world]}]")
 		k.until("the second kube-proxy has the Service", func() bool {
@@ -133,6 +136,20 @@ func (k *kubeSite) clientIsWorld(backend end) {
 			require.Equal(k, backend.name, k.ask(w).name, "%s still admits the node itself", rules)
 		}
 	}
+}
+
+// learnedMTU narrows n1's route to the far pod as "packet too big" would, and sends a long line by the node port.
+func (k *kubeSite) learnedMTU() {
+	k.enforce("ingress: [{fromEntities: [world]}]")
+	k.expose(k.far)
+	k.site.await(k.allKinds(k.client), k.far, forwarded)
+	box.Sh(k, k.n1.ns, "ip -6 route add %s $(ip -6 route get %[1]s | grep -o 'via [^ ]* dev [^ ]*') mtu 1300", k.far.addrs[1])
+	defer box.Sh(k, k.n1.ns, "ip -6 route del %s", k.far.addrs[1])
+	defer box.Sh(k, k.client.ns, "ip -6 route flush cache")
+
+	w := way{from: k.client, network: "tcp", family: 1, to: netip.AddrPortFrom(k.n1.addrs[1], nodePort)}
+	_, err := w.ask(strings.Repeat("x", 4000), patience)
+	require.NoError(k, err)
 }
 
 // addressIsHidden requires that a block neither admits the client by the address that it gets, nor goes without a warning.

@@ -82,6 +82,12 @@ func (b *builder) forwardedClients(k KubeProxy, podLinks string) {
 		b.Append(c, "", betweenPods, localClient, protocol, b.tcpOrUDP(), unprivileged,
 			movePort(f, firstNetfilterPort, firstPortAtBackend-1))
 		b.Append(c, "", betweenPods, protocol, b.tcpOrUDP(), unprivileged, movePort(f, firstPortAtBackend, lastNetfilterPort))
+
+		// The IPv6 address has a route only for the node's own ICMP errors; see pkg/node/cluster.
+		if a.Is6() {
+			strays := b.chain("strays", nftables.ChainTypeFilter, nftables.ChainHookForward, 0)
+			b.Append(strays, "", destination(f).Is(a.AsSlice()...), nft.Drop)
+		}
 	}
 }
 

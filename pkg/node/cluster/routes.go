@@ -69,8 +69,9 @@ func (c *Cluster) ensureRoutes(ctx context.Context, look func() (surroundings, e
 		now[p.Prefix] = hop
 	}
 	c.addRouterRoutes(now, &r)
+	err = c.addErrorRoute(now, &r)
 	if c.tunnelErr == nil { // a tunnel of an earlier agent may still work
-		err = errors.Join(prune(c.cfg.Table, c.kernel.ours, now), transport.routeNodes(c, &r))
+		err = errors.Join(err, prune(c.cfg.Table, c.kernel.ours, now), transport.routeNodes(c, &r))
 	}
 	if err != nil {
 		return r, err
