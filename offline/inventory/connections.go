@@ -52,11 +52,9 @@ func (inv *Inventory) otherBackends(rows []*history.Row) (more []*history.Row) {
 
 	backends := map[string][]*history.Row{} // by Service
 	for _, r := range servers {
-		for _, s := range inv.services[r.To.Namespace()] {
-			if selects(&s, r.To) {
-				key := r.To.Namespace() + "/" + s.Name
-				backends[key] = append(backends[key], r)
-			}
+		for _, s := range inv.selecting[r.To.Namespace()].ofEnd(r.To) {
+			key := r.To.Namespace() + "/" + s.Name
+			backends[key] = append(backends[key], r)
 		}
 	}
 

@@ -33,8 +33,9 @@ type Inventory struct {
 	policies []k8s.Object
 	calico   []k8s.Object
 
-	members    map[string][]Member    // by namespace
-	apiCallers map[servicePort]string // why the API server calls a port
+	members    map[string][]Member      // by namespace
+	selecting  map[string]*serviceIndex // by namespace
+	apiCallers map[servicePort]string   // why the API server calls a port
 
 	namespaces map[string]map[string]string // their labels
 	configMaps map[string]ConfigMaps        // by namespace
@@ -276,13 +277,9 @@ func (inv *Inventory) hasExposedService(pod *history.End, port uint16) bool {
 	leadsToPort := func(p corev1.ServicePort) bool {
 		return o.resolves(cmp.Or(p.TargetPort, intstr.FromInt32(p.Port)), port)
 	}
-	services := inv.services[pod.Namespace()]
-	for i := range services {
-		if s := &services[i]; isExposed(s) && selects(s, pod) && slices.ContainsFunc(s.Spec.Ports, leadsToPort) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(inv.selecting[pod.Namespace()].ofEnd(pod), func(s *corev1.Service) bool {
+		return isExposed(s) && slices.ContainsFunc(s.Spec.Ports, leadsToPort)
+	})
 }
 
 func isExposed(s *corev1.Service) bool {

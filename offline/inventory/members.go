@@ -107,6 +107,11 @@ func (inv *Inventory) SelectsNoPod(service string) bool {
 
 // listMembers runs once all objects are read.
 func (inv *Inventory) listMembers() {
+	inv.selecting = map[string]*serviceIndex{}
+	for namespace, services := range inv.services {
+		inv.selecting[namespace] = newServiceIndex(services)
+	}
+
 	add := func(namespace string, m Member, spec *corev1.PodSpec) {
 		if !spec.HostNetwork {
 			m.spec = spec
@@ -159,12 +164,7 @@ func (inv *Inventory) workloadOf(namespace string, pod *Pod) string {
 }
 
 func (inv *Inventory) servedPorts(namespace string, podLabels map[string]string, o owner) (served []ServedPort) {
-	for i := range inv.services[namespace] {
-		s := &inv.services[namespace][i]
-		if len(s.Spec.Selector) == 0 || !kubelabels.ValidatedSetSelector(s.Spec.Selector).Matches(kubelabels.Set(podLabels)) {
-			continue
-		}
-
+	for _, s := range inv.selecting[namespace].ofLabels(podLabels) {
 		for _, p := range s.Spec.Ports {
 			protocol, err := types.ParseProto(string(cmp.Or(p.Protocol, corev1.ProtocolTCP)))
 			number := o.portNumber(cmp.Or(p.TargetPort, intstr.FromInt32(p.Port)))

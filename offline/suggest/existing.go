@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirnet/weir/offline/inventory"
 	"github.com/weirnet/weir/offline/proposal"
+	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/allowall"
 	"github.com/weirnet/weir/pkg/policy/k8s"
 	"github.com/weirnet/weir/pkg/policy/pernamespace"
@@ -68,7 +69,18 @@ func (m *maker) policiesOf(w *workload) []*types.Policy {
 	if m.nsGroups.isGroup(w.namespace) {
 		return m.policiesInGroup(w)
 	}
-	return slices.DeleteFunc(slices.Concat(m.usersPolicies[w.namespace], m.usersPolicies[""]), func(policy *types.Policy) bool {
+
+	index := m.usersIndex[w.namespace]
+	if index == nil {
+		index = types.NewSubjectIndex(slices.Concat(m.usersPolicies[w.namespace], m.usersPolicies[""]))
+		m.usersIndex[w.namespace] = index
+	}
+
+	var ofAnyPod labels.LabelArray
+	for _, p := range w.pods {
+		ofAnyPod = append(ofAnyPod, p.identity...)
+	}
+	return slices.DeleteFunc(index.Candidates(ofAnyPod), func(policy *types.Policy) bool {
 		return !slices.ContainsFunc(w.pods, func(p *pod) bool { return policy.Subject.Matches(p.identity) })
 	})
 }

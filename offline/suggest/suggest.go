@@ -88,6 +88,7 @@ func newMaker(o Options, cluster *inventory.Inventory) (*maker, error) {
 		inCluster:       map[string]k8s.Object{},
 		suggestedBefore: map[string][]k8s.Object{},
 		usersPolicies:   map[string][]*types.Policy{},
+		usersIndex:      map[string]*types.SubjectIndex{},
 		ignoredBefore:   map[string][]string{},
 		ephemeral:       map[portUse][]port{},
 		routed:          map[*workload][]string{},
@@ -205,9 +206,10 @@ type maker struct {
 	// The policies that exist, by namespace.
 	suggestedBefore map[string][]k8s.Object
 	usersPolicies   map[string][]*types.Policy
-	invalidIn       map[string]bool     // one of the user's cannot be translated
-	growth          *growth             // nil unless earlier suggestions are kept, or a namespace is coarse
-	ignoredBefore   map[string][]string // label keys; see ignoredLabels
+	usersIndex      map[string]*types.SubjectIndex // of usersPolicies with the cluster-wide ones, made by policiesOf
+	invalidIn       map[string]bool                // one of the user's cannot be translated
+	growth          *growth                        // nil unless earlier suggestions are kept, or a namespace is coarse
+	ignoredBefore   map[string][]string            // label keys; see ignoredLabels
 
 	ephemeral        map[portUse][]port     // of the record
 	ephemeralClauses []clauses.Clause       // of the existing policies, unless this run replaces
