@@ -6,6 +6,7 @@
  */
 #include <linux/if_packet.h>
 
+#include "lib/conntrack.h"
 #include "lib/drop.h"
 #include "lib/endpoint.h"
 #include "lib/labels.h"
@@ -145,6 +146,29 @@ static __always_inline bool has_other_number(const __be32 *source, const __u8 fa
 	return is_shared_number(identity) && identity != number;
 }
 
+/* Whether the local pod that a frame is for would have its flow with an unknown pod too. An outdated
+ * identity then gives the sender no right. The pod's own programs judge the frame afterwards. */
+OUT_OF_LINE int needs_no_identity(struct __sk_buff *skb, __u32 family)
+{
+	const struct endpoint_info *pod;
+	struct judgement j = {};
+	const struct ct_entry *e;
+	struct packet p = {};
+	union ct_key key;
+
+	if (family == FAMILY_V4 ? parse_ip(skb, &p, FAMILY_V4) : parse_ip(skb, &p, FAMILY_V6))
+		return false;
+	pod = lookup_endpoint(p.daddr, p.family);
+	if (!pod || !read_side(&j.responder, pod->id))
+		return false;
+
+	e = family == FAMILY_V4 ? find_packet(&p, FAMILY_V4, &key, &j) : find_packet(&p, FAMILY_V6, &key, &j);
+	p.reply = e && is_reply(e, &j);
+	identify_remote(p.saddr, p.family, ORIGIN_OUTSIDE, &p.src_identity, &p.src_prefix_identity);
+	p.src_identity = IDENTITY_UNKNOWN_POD;
+	return !judge_direction(&p, j.responder.word, j.responder.endpoint, p.reply ? DIR_EGRESS : DIR_INGRESS);
+}
+
 /* Returns 0, or the reason to drop a packet from the tunnel. */
 static __always_inline int check_sender(struct __sk_buff *skb, const __u8 family)
 {
@@ -168,7 +192,7 @@ static __always_inline int check_sender(struct __sk_buff *skb, const __u8 family
 	if (store > MAX_STORE || (number != VNI_PROVISIONAL && !is_shared_number(number)))
 		return DROP_TUNNEL_IDENTITY;
 	if (peer->shared && peer->store == store && has_other_number(plain_saddr(frame, family), family, number))
-		return DROP_TUNNEL_IDENTITY;
+		return needs_no_identity(skb, family) ? 0 : DROP_TUNNEL_IDENTITY;
 	return 0;
 }
 

@@ -62,6 +62,7 @@ func TestTunnel(t *testing.T) {
 			}
 			p.allEndsMeet(t)
 			step("nodes reach host ports behind strict filters", p.nodesReachHostPorts)
+			step("a node reaches pods from a floating address", p.floatingAddressReachesPods)
 			step("T18 the node makes no fragments", p.noFragmentsAreMade)
 			step("forged packets are dropped", p.forgedPacketsAreDropped)
 			step("a firewall's default lets the tunnel in", p.inputPolicyDrops)
@@ -310,8 +311,16 @@ func (p tunnelPair) forgedPacketsAreDropped(t *testing.T) {
 	p.n2.Eventually("the table counts all four", func() bool { return counted.MatchString(box.Sh(t, p.n2.Node(), "nft list chain inet weir tunnel")) })
 }
 
+func (p tunnelPair) floatingAddressReachesPods(t *testing.T) {
+	for i, floating := range []string{"198.19.0.100", "fd00:198:19::100"} {
+		box.Sh(t, p.n2.Node(), "ip addr add %s dev eth0 %s", floating, []string{"", "nodad"}[i])
+		require.NoError(t, p.n2.Try(p.n2.Node(), netip.MustParseAddr(floating), p.a.Addresses[i], tcp80))
+		box.Sh(t, p.n2.Node(), "ip addr del %s/%d dev eth0", floating, []int{32, 128}[i])
+	}
+}
+
 // While the store is away, pod b gets labels that a denies. n1 still knows the old ones, so only
-// the VNI can tell it.
+// the VNI can tell it. The flows for which no label matters go on.
 func TestTheTunnelCarriesSharedNumbers(t *testing.T) {
 	etcd := apiserver.Program("etcd")
 	env := testutils.Kernel(t, append(slices.Clone(tools), testutils.Tool(etcd))...)
@@ -320,7 +329,10 @@ func TestTheTunnelCarriesSharedNumbers(t *testing.T) {
 		Files: map[string]string{"pods.yaml": sharedPod("a", "a") + sharedPod("b", "b") + sharedPod("foe", "foe")},
 	}, lab.NodeSpecs(2), lab.Pod{Namespace: "t", Name: "a"}, lab.Pod{Namespace: "t", Name: "b"}, lab.Pod{Namespace: "t", Name: "foe"})
 	p := tunnelPair{pair: pair{c, c.Boxes[0], c.Boxes[1], c.Record.Pods[0], c.Record.Pods[1]}}
+	open := c.Record.Pods[2]
 	p.n1.Serve(p.a.Netns, tcp80)
+	p.n1.Serve(open.Netns, tcp80)
+	p.n2.Serve(p.b.Netns, tcp80)
 	p.n1.Write("policy.yaml", policyOf("a", "ingress: [{fromEndpoints: [{matchLabels: {pod: b}}]}]"))
 	p.InForce(1)
 	awaitNumbers(t, c, "a", "b", "foe")
@@ -344,6 +356,8 @@ func TestTheTunnelCarriesSharedNumbers(t *testing.T) {
 		client, server, before := udp(t, p.b.Netns, p.b.Addresses[i], 0), udp(t, p.a.Netns, a, 0), p.dropped(t, drop.TunnelIdentity)
 		p.n1.Eventually("the new number is refused", func() bool { send(t, client, server, "?"); return p.dropped(t, drop.TunnelIdentity) > before })
 		require.Error(t, p.n1.Try(p.b.Netns, p.b.Addresses[i], a, tcp80))
+		require.NoError(t, p.n1.Try(p.b.Netns, p.b.Addresses[i], open.Addresses[i], tcp80), "a pod without a policy")
+		require.NoError(t, p.n1.Try(p.a.Netns, a, p.b.Addresses[i], tcp80), "the answers to a pod without an egress policy")
 	}
 
 	// The next labels have only a provisional number, which n2 takes for a Pod object of n1.
