@@ -42,6 +42,48 @@ func TestTheAddressesOfAServiceChangeAVerdictOnlyIfTheInputInstallsWeir(t *testi
 	require.NotContains(t, out, dependsOnPlugin)
 }
 
+func TestAClusterIPAndAClusterNameStandForTheBackends(t *testing.T) {
+	service := strings.Replace(publicDB, "type: LoadBalancer", "clusterIP: 10.96.0.20", 1)
+	const byName = `egress: [{toFQDNs: [{matchName: db.default.svc.cluster.local}]}, {toCIDR: [10.96.0.20/32]},
+	  {toEndpoints: [{}], toPorts: [{ports: [{port: "53"}], rules: {dns: [{matchPattern: "*"}]}}]}]`
+	inRepository(t, "pods.yaml", webAndDB+service, "policy.yaml", rulesOfWeb(byName))
+
+	policySays(t, "explain web db.default.svc.cluster.local 80", exitNo, "default/db 8080/TCP")
+	policySays(t, "explain web 10.96.0.20 80", exitNo, "default/db 8080/TCP")
+	policySays(t, "lint .", exitNo, "WL110", "toServices")
+
+	write(t, "policy.yaml", rulesOfWeb("egress: [{toEndpoints: [{matchLabels: {app: db}}]}]"))
+	policySays(t, "explain web db.default.svc.cluster.local 80", exitOK)
+	policySays(t, "explain web 10.96.0.20 80", exitOK)
+}
+
+func TestARuleForTheAPIServerNeedsItsTargetPort(t *testing.T) {
+	const server = `{apiVersion: v1, kind: Service, metadata: {name: kubernetes}, spec: {clusterIP: 10.96.0.1, ports: [{name: https, port: 443}]}}
+---
+{apiVersion: discovery.k8s.io/v1, kind: EndpointSlice, metadata: {name: kubernetes, labels: {kubernetes.io/service-name: kubernetes}},
+  addressType: IPv4, endpoints: [{addresses: [192.0.2.1]}], ports: [{name: https, port: 6443}]}`
+	rule := func(port string) string {
+		return rulesOfWeb(`egress: [{toEntities: [kube-apiserver], toPorts: [{ports: [{port: "` + port + `", protocol: TCP}]}]}]`)
+	}
+	inRepository(t, "pods.yaml", webAndDB+server, "policy.yaml", rule("443"))
+	policySays(t, "lint .", exitOK, "WL210", "write the port 6443")
+
+	write(t, "policy.yaml", rule("6443"))
+	require.NotContains(t, policySays(t, "lint .", exitOK), "WL210")
+}
+
+func TestAPodOfTheHostNetworkMayRunOnAnotherNode(t *testing.T) {
+	const controller = `{apiVersion: v1, kind: Pod, metadata: {name: gate, namespace: edge}, spec: {hostNetwork: true}}`
+	const fromEdge = "ingress: [{from: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: edge}}}]}]"
+	inRepository(t, "pods.yaml", webAndDB+controller, "policy.yaml", dbPolicy(fromEdge))
+	policySays(t, "explain gate db 8080", exitNo, "unknown", "edge/gate counts as remote-node")
+	policySays(t, "explain gate web 8080", exitOK)
+	policySays(t, "lint .", exitNo, "WL209")
+
+	write(t, "pods.yaml", webAndDB+strings.Replace(controller, "hostNetwork:", "nodeName: far, hostNetwork:", 1))
+	policySays(t, "explain gate db 8080", exitNo, "with the address of its node among the peers")
+}
+
 func TestARuleByClientAddressIsDoubtedOnlyWithoutTheTunnel(t *testing.T) {
 	inRepository(t, "pods.yaml", webAndDB, "service.yaml", publicDB, "policy.yaml", dbPolicy("ingress: [{from: [{ipBlock: {cidr: 198.51.100.0/24}}]}]"))
 	const question = "explain 198.51.100.7 svc:db:80"

@@ -57,7 +57,7 @@ func TestN64AHostNetworkPodIsExplainedAsItsNode(t *testing.T) {
 		"by its short name":                     {"exporter api 80", exitOK, []string{"ops/exporter -> shop/api 80/TCP: allow"}},
 		"a remote node to a pod of another":     {"distant shop/api 80", exitNo, []string{"(not this node), so it has the identity remote-node", "no rule allows it (default deny)"}},
 		"on a node of which nothing else shows": {"unlisted shop/api 80", exitNo, []string{"identity remote-node"}},
-		"on no node it is on the local one":     {"anywhere shop/api 80", exitOK, []string{"identity host"}},
+		"on no node it may be on any":           {"anywhere shop/api 80", exitNo, []string{"unknown", "identity host", "counts as remote-node"}},
 		"a destination, by its port's name":     {"shop/api exporter metrics", exitNo, []string{"shop/api -> ops/exporter 9100/TCP: deny", "ingress of ops/exporter: not checked, the pod uses the network of its node"}},
 		"its own policies select nothing":       {"exporter 10.0.0.1 80", exitOK, []string{"not checked, the pod uses the network of its node"}},
 		"two of them":                           {"exporter distant 80", exitFailed, []string{"neither exporter nor distant is a pod", "pod ops/exporter uses the network of its node (n1), so no policy selects it", "pod ops/distant uses"}},

@@ -24,7 +24,7 @@ var (
 	PortIsTCP         = Code{"WL107", "port-is-tcp", "A port of a NetworkPolicy without a protocol is TCP, and this one is used with UDP."}
 	NotOutside        = Code{"WL108", "not-outside", "namespaceSelector {} matches every pod of the cluster, but no node and nothing outside."}
 	DenyOnly          = Code{"WL109", "deny-only", "A policy with deny rules alone also isolates its pods, and no rule allows anything."}
-	CIDROfPods        = Code{"WL110", "cidr-of-pods", "A CIDR of a cilium.io policy covers addresses of pods or nodes, which it does not match."}
+	CIDROfPods        = Code{"WL110", "cidr-of-pods", "A CIDR or DNS name of a cilium.io policy stands for pods or nodes, which it does not match."}
 	ExceptIsNoDeny    = Code{"WL111", "except-is-no-deny", "Another rule allows addresses that an except leaves out."}
 	NothingLeft       = Code{"WL112", "nothing-left", "The excepts of a block cover all of it."}
 	Contradiction     = Code{"WL113", "contradiction", "A selector contradicts itself and matches nothing."}
@@ -101,7 +101,7 @@ func (c Code) Severity() Severity {
 	switch c {
 	case Refused, ExceptOutside, NotRead:
 		return Error
-	case NotOutside, BlockOfPods, OpenToOutside, IdentityCost, DNSBypass, HostWithoutPort, SearchDomains, startTLS, notEnforced, serviceAddress, clientAddress, serviceDetour, oneFamily:
+	case NotOutside, BlockOfPods, OpenToOutside, IdentityCost, DNSBypass, HostWithoutPort, startTLS, notEnforced, serviceAddress, clientAddress, serviceDetour, oneFamily:
 		return Note
 	}
 	if c.FailsWhenNew() {
@@ -112,7 +112,11 @@ func (c Code) Severity() Severity {
 
 // FailsWhenNew reports whether a note is a probable mistake, which counts as a warning for the change that adds it.
 func (c Code) FailsWhenNew() bool {
-	return c == strayDash || c == everyNamespace || c == servicePort || c == nearNamespace || c == oneEnd || c == sharedAddress || c == serviceAnywhere
+	switch c {
+	case strayDash, everyNamespace, servicePort, nearNamespace, oneEnd, sharedAddress, serviceAnywhere, SearchDomains:
+		return true
+	}
+	return false
 }
 
 // Codes returns all codes, in order.

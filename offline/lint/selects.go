@@ -99,7 +99,7 @@ func (l *linter) peer(p part, r *types.Rule, i int, s labels.Selector) {
 		l.unknownNamespace(p, p.peerPath(r, i), s)
 		return
 	}
-	if len(podPart(s)) == 0 || l.known.pods.any(s) {
+	if l.known.pods.any(s) || (len(podPart(s)) == 0 && !l.known.hostPods.any(s)) {
 		return
 	}
 	if l.known.mayBeSystem(s) {

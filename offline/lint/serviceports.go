@@ -32,6 +32,9 @@ func (l *linter) forwardings() (byPort, byTarget map[types.Port][]forwarding) {
 	byPort, byTarget = map[types.Port][]forwarding{}, map[types.Port][]forwarding{}
 	for _, name := range slices.Sorted(maps.Keys(l.world.Services)) {
 		s := l.world.Services[name]
+		if name == apiServerService {
+			addAPIServer(s, byPort)
+		}
 		if len(s.Selector) == 0 || s.Headless {
 			continue
 		}
@@ -53,6 +56,29 @@ func (l *linter) forwardings() (byPort, byTarget map[types.Port][]forwarding) {
 		}
 	}
 	return byPort, byTarget
+}
+
+// addAPIServer adds the forwardings of the API server's Service, whose slices have the target ports.
+func addAPIServer(s *workload.Service, byPort map[types.Port][]forwarding) {
+	server := simulate.Pod{Labels: apiServerLabels()}
+	for _, p := range s.Ports {
+		for _, slice := range s.Slices {
+			for _, served := range slice.Ports {
+				if served.Name == p.Name && served.Port != p.Port {
+					port := types.Port{Proto: p.Proto, Port: p.Port}
+					byPort[port] = append(byPort[port], forwarding{service: s.Key(), pod: server, target: types.Port{Proto: p.Proto, Port: served.Port}})
+				}
+			}
+		}
+	}
+}
+
+func apiServerLabels() labels.LabelArray {
+	return labels.NewLabelArray(labels.Reserved(labels.NameKubeAPIServer))
+}
+
+func isAPIServer(p types.Peer) bool {
+	return p.Labels != nil && namesReserved(*p.Labels) && p.Labels.Matches(apiServerLabels())
 }
 
 // servicePorts finds the rules that allow a Service's port, on which no destination listens, and not its target port.
@@ -78,7 +104,7 @@ func (l *linter) servicePorts() {
 				if i >= 0 && !slices.ContainsFunc(byTarget[port], reached) && !l.declares(destinations, port) {
 					f := byPort[port][i]
 					l.report(p, servicePort, p.rulePath(r), fmt.Sprint("write the port ", f.target.Port),
-						"%s is the port of the Service %s, but policies see the port of its pods, which is %s", port, f.service, f.target)
+						"%s is the port of the Service %s, but policies see the port of its backends, which is %s", port, f.service, f.target)
 				}
 			}
 		}
@@ -95,7 +121,7 @@ func (l *linter) destinations(p part, r *types.Rule) (out []labels.Selector) {
 	}
 
 	for _, peer := range r.Peers {
-		if !selectsPods(peer) {
+		if !selectsPods(peer) && !isAPIServer(peer) {
 			return nil
 		}
 		out = append(out, *peer.Labels)

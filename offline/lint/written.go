@@ -27,6 +27,7 @@ func (l *linter) written(p part) {
 	l.selectors(p)
 	l.hostBits(p)
 	l.blocks(p)
+	l.clusterNames(p)
 	l.expressions(p)
 }
 

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"github.com/weirnet/weir/offline/simulate"
+	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/policy"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/target"
@@ -17,6 +18,10 @@ func Ask(c *simulate.Cluster, q target.Question) (target.Result, error) {
 
 // askByNames also takes the names of workloads that have several pods.
 func (c cluster) askByNames(q target.Question) (target.Result, error) {
+	if s := c.Catalog().ServiceWithPods(q.To); s != nil {
+		q.To = target.ServicePrefix + s.Key()
+	}
+
 	from, to := replicatedWorkload(c.Cluster, q.From), replicatedWorkload(c.Cluster, q.To)
 	if from != nil || to != nil {
 		return c.askWorkloads(q, from, to)
@@ -27,6 +32,7 @@ func (c cluster) askByNames(q target.Question) (target.Result, error) {
 // ask adds the frontends of Services and the egress gateways to the answers of target.Ask.
 func (c cluster) ask(q target.Question) (target.Result, error) {
 	result, err := target.Ask(c, q)
+	c.doubtNodeOfHostPods(result.Answers)
 	if _, notCIDR := netip.ParsePrefix(q.To); err == nil && notCIDR != nil && q.To != target.World && !target.HasBackends(q.To) {
 		result = c.atBackends(result)
 	}
@@ -38,6 +44,29 @@ func (c cluster) ask(q target.Question) (target.Result, error) {
 		}
 	}
 	return result, err
+}
+
+// doubtNodeOfHostPods marks the connections with a pod of the host network that pass only within one node,
+// unless the input says where both ends run.
+func (c cluster) doubtNodeOfHostPods(answers []target.Answer) {
+	for i := range answers {
+		a := &answers[i]
+		q := a.Explanation.Question
+		end, hostPod := &q.From, a.From
+		if hostPod.Network == "" {
+			end, hostPod = &q.To, a.To
+		}
+
+		isPlaced := c.endOf(a.From).Node != "" && c.endOf(a.To).Node != ""
+		if hostPod.Network == "" || end.Identity != identity.ReservedHost || isPlaced {
+			continue
+		}
+
+		end.Identity, q.Policies = identity.ReservedRemoteNode, nil
+		if a.Explanation.Verdict == types.Allow && explain.Explain(c.Index, q).Verdict == types.Deny {
+			a.Doubt = "this holds only if both pods run on one node; on another, " + hostPod.Name + " counts as remote-node, which is denied"
+		}
+	}
 }
 
 // cluster implements target.Cluster.

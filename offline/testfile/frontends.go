@@ -35,7 +35,7 @@ func (c cluster) serviceOf(q target.Question) *workload.Service {
 }
 
 // atBackends replaces each answer about an address that Weir translates by those about its backends.
-// Unless the input installs Weir, it only says where those differ.
+// Unless the input installs Weir, it only says where those differ; but all plugins translate a cluster IP first.
 func (c cluster) atBackends(r target.Result) target.Result {
 	_, setup := c.StandIns()
 	asked := r.Answers
@@ -50,12 +50,11 @@ func (c cluster) atBackends(r target.Result) target.Result {
 
 		backends, err := c.askBackends(a, f)
 		switch {
-		case err == nil && setup.RunsWeir:
+		case err == nil && (setup.RunsWeir || f.IsClusterIP):
 			r.From, r.To = cmp.Or(r.From, backends.From), backends.To
 			r.Notes = backends.Notes
 			r.Answers = append(r.Answers, backends.Answers...)
 			continue
-		case f.IsClusterIP:
 		case err != nil:
 			c.doubt(&a, "the backends of "+f.Route()+" were not judged: "+err.Error())
 		case backends.Verdict() != a.Verdict():

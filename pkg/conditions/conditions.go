@@ -285,7 +285,7 @@ func portWarnings(names []string, dir string) (out []health.Warning) {
 		next += "; weir policy lint " + dir + " shows details"
 	}
 	for _, n := range names {
-		out = append(out, health.Warning{Subject: n, Text: "no pod has a port named " + n + ", so this port name of the rule allows nothing",
+		out = append(out, health.Warning{Subject: n, Text: "no pod has a port named " + n + ", so the rule matches nothing on it",
 			Next: next})
 	}
 	return out

@@ -91,6 +91,7 @@ func (m *Modes) warnOfUnknownNamespaces() {
 			warnings = append(warnings, health.Warning{
 				Code:    codeNamespace,
 				Subject: n.Name,
+				Breaks:  health.BreaksEnforcement,
 				Text:    fmt.Sprintf("the label %s=%s of the namespace %s has no effect", chained.EnforceLabel, value, n.Name),
 				Next:    "give it the value true or false",
 			})

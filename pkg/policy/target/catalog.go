@@ -43,6 +43,23 @@ func (c Catalog) exposedAt(addr netip.Addr, port Port) string {
 	return ""
 }
 
+// ServiceWithPods returns the Service to whose pods a DNS name [POD.]SERVICE.NAMESPACE.svc[.cluster.local] leads, or nil.
+func (c Catalog) ServiceWithPods(name string) *workload.Service {
+	name = strings.TrimSuffix(strings.TrimSuffix(strings.ToLower(name), "."), ".cluster.local")
+	name, isInside := strings.CutSuffix(name, ".svc")
+	words := strings.Split(name, ".")
+	if !isInside || len(words) < 2 || len(words) > 3 {
+		return nil
+	}
+
+	slices.Reverse(words)
+	s := c.Services[words[0]+"/"+words[1]]
+	if s == nil || len(s.Selector) == 0 || s.ExternalName != "" {
+		return nil
+	}
+	return s
+}
+
 // Pod is a pod that a Service may select. It may use the network of its node.
 type Pod struct {
 	Name   string          // namespace/name
