@@ -53,6 +53,10 @@ func (r *Rest) addVariants(side *workspace.Side, variants []changes.Variant) {
 
 // DropRepetitions leaves each variant only what neither the deployed difference nor an earlier variant shows.
 func (r *Rest) DropRepetitions(deployed simulate.Difference) {
+	if len(r.Variants) == 0 {
+		return
+	}
+
 	shown := map[string]bool{}
 	rest := func(d simulate.Difference) simulate.Difference {
 		d.Changes = withoutShown(d.Changes, shown)

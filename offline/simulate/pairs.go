@@ -3,7 +3,6 @@ package simulate
 import (
 	"cmp"
 	"slices"
-	"sync"
 
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -15,7 +14,6 @@ func (d *differ) pairs() {
 	all, sources := d.those(func(g *group) bool { return g.source }), d.sources()
 	touched := slices.DeleteFunc(slices.Clone(sources), func(g *group) bool { return !d.touched(g, types.Egress) })
 	index := newSourceIndex(sources)
-	var batch []pair
 	for _, to := range d.those((*group).isDestination) {
 		var candidates []*group
 		if to.chosen {
@@ -27,44 +25,10 @@ func (d *differ) pairs() {
 		}
 		for _, from := range candidates {
 			if !from.isOnly(to.names) && !d.skips(from, to) {
-				batch = append(batch, pair{from: from, to: to})
+				d.compare(from, to)
 			}
 		}
-		if len(batch) >= batchSize {
-			d.compareAll(batch)
-			batch = batch[:0]
-		}
-	}
-	d.compareAll(batch)
-}
-
-const batchSize = 1024 // pairs; enough work for a goroutine
-
-// pair is two groups, with the links between them by cluster and family.
-type pair struct {
-	from, to *group
-	links    [2][families]link
-}
-
-// compareAll compares a batch that holds all pairs of its destinations. It judges the two
-// clusters side by side.
-func (d *differ) compareAll(batch []pair) {
-	var both sync.WaitGroup
-	for cluster := range d.clusters {
-		both.Go(func() {
-			for i := range batch {
-				batch[i].links[cluster] = linksOf(batch[i].from.classes[cluster], batch[i].to.classes[cluster])
-			}
-		})
-	}
-	both.Wait()
-	for i, p := range batch {
-		if !d.skips(p.from, p.to) { // the list may have become full within the batch
-			d.compare(p)
-		}
-		if i+1 == len(batch) || batch[i+1].to != p.to {
-			d.finish(p.to)
-		}
+		d.finish(to)
 	}
 }
 
@@ -169,14 +133,18 @@ func (d *differ) samePeer(old, now *class) bool {
 		(old.seen[0] == nil || d.samePeer(old.seen[0], now.seen[0]) && d.samePeer(old.seen[1], now.seen[1]))
 }
 
-func (d *differ) compare(p pair) {
+func (d *differ) compare(from, to *group) {
 	d.compared++
-	from, to, found := p.from, p.to, d.found
+	found := d.found
+	before, after := linksOf(from.classes[0], to.classes[0]), linksOf(from.classes[1], to.classes[1])
+
+	// One entry has both families of such a pair, so it needs the rules only once.
+	alike := !from.outside && !to.outside && before[ipv4] == before[ipv6] && after[ipv4] == after[ipv6]
 	for f := range families {
 		for i := range found {
 			found[i][f].reset()
 		}
-		was, is := p.links[0][f], p.links[1][f]
+		was, is := before[f], after[f]
 		if !to.destination[f] || !was.judged() || !is.judged() {
 			continue
 		}
@@ -190,7 +158,9 @@ func (d *differ) compare(p pair) {
 			continue
 		}
 		for i, t := range d.flip(was, is, f)[:len(found)] {
-			if found[i][f].turn = t; t != nil {
+			found[i][f].turn = t
+			blamed := f == ipv6 && alike && found[i][ipv4].turn == t
+			if t != nil && !blamed {
 				found[i][f].blame(was.egress, is.egress)
 				found[i][f].blame(was.ingress, is.ingress)
 			}

@@ -16,13 +16,12 @@ func (s Sketch) catalog() target.Catalog {
 	if len(s.Services) == 0 {
 		return c
 	}
-	c.Pods = map[string][]target.Pod{}
 	add := func(p SketchedPod) {
 		pod := target.Pod{Name: p.Key(), Labels: workload.LabelsOf(p.Labels)}
 		for _, port := range p.Ports {
 			pod.Ports = append(pod.Ports, workload.NamedPort(port))
 		}
-		c.Pods[p.Namespace] = append(c.Pods[p.Namespace], pod)
+		c.AddPod(p.Namespace, pod)
 	}
 	for _, p := range s.Pods {
 		add(p)

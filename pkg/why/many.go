@@ -87,11 +87,11 @@ type cluster struct {
 }
 
 func (c cluster) Catalog() target.Catalog {
-	out := target.Catalog{Pods: map[string][]target.Pod{}, HasCopies: true}
+	out := target.Catalog{HasCopies: true}
 	out.Services, out.Ingresses = c.Sources.Services()
 	for p := range c.Pods.Tables.Pods.All(c.Pods.Tables.DB.ReadTxn()) {
 		if !p.Ended() {
-			out.Pods[p.Namespace] = append(out.Pods[p.Namespace], target.Pod{Name: p.Key(), Labels: p.Labels, Ports: p.NamedPorts})
+			out.AddPod(p.Namespace, target.Pod{Name: p.Key(), Labels: p.Labels, Ports: p.NamedPorts})
 		}
 	}
 	return out

@@ -17,7 +17,8 @@ import (
 type Catalog struct {
 	Services  map[string]*workload.Service // by namespace/name
 	Ingresses map[string]*workload.Ingress // by namespace/name
-	Pods      map[string][]Pod             // by namespace, without those that have ended
+	Pods      map[string][]Pod             // by namespace, without those that have ended; see AddPod
+	withLabel map[podLabel][]int           // positions in Pods
 
 	// HasCopies says that the addresses in the slices which the operator has copied from peers are known as pods.
 	HasCopies bool
@@ -26,6 +27,38 @@ type Catalog struct {
 	Cluster  string
 	Clusters map[string]*Catalog
 	Imports  map[string][]string // by Service: the other clusters whose backends it has too
+}
+
+type podLabel struct {
+	namespace string
+	workload.Label
+}
+
+// AddPod adds a pod that Services may select.
+func (c *Catalog) AddPod(namespace string, pod Pod) {
+	if c.Pods == nil {
+		c.Pods, c.withLabel = map[string][]Pod{}, map[podLabel][]int{}
+	}
+
+	for _, l := range pod.Labels {
+		key := podLabel{namespace, l}
+		c.withLabel[key] = append(c.withLabel[key], len(c.Pods[namespace]))
+	}
+	c.Pods[namespace] = append(c.Pods[namespace], pod)
+}
+
+// candidates returns the positions of the pods that have the rarest label of a Service's selector.
+func (c Catalog) candidates(s *workload.Service) (fewest []int) {
+	for key, value := range s.Selector {
+		with := c.withLabel[podLabel{s.Namespace, workload.Label{Key: key, Value: value}}]
+		if with == nil {
+			return nil
+		}
+		if fewest == nil || len(with) < len(fewest) {
+			fewest = with
+		}
+	}
+	return fewest
 }
 
 // exposedAt returns the Service that outside clients reach at an address and port, or "".
@@ -343,7 +376,8 @@ func (r *resolver) alias(s *workload.Service, p Port) error {
 func (r *resolver) selected(s *workload.Service, p workload.ServicePort) error {
 	var without []string
 	found := false
-	for _, pod := range r.Pods[s.Namespace] {
+	for _, i := range r.candidates(s) {
+		pod := r.Pods[s.Namespace][i]
 		if !s.Selects(pod.Labels) {
 			continue
 		}
