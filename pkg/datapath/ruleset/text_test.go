@@ -110,6 +110,9 @@ func (r Rules) masquerade(b *strings.Builder) {
 	}
 
 	b.WriteString("chain outside { type nat hook postrouting priority 101\noif lo accept\nmeta mark & 0x6000 != 0 accept\n")
+	for i, a := range r.Tunnel.Local {
+		fmt.Fprintf(b, "iif 0 oifname %q %s saddr != %s %[2]s saddr != @pools_%[2]s masquerade\n", r.Tunnel.Device, families[i].match, a)
+	}
 	for _, f := range families {
 		fmt.Fprintf(b, `%[1]s daddr @inside_%[1]s accept
 %[1]s saddr @pools_%[1]s tcp sport 1024-65535 masquerade to :1024-60999 %[2]s
