@@ -1,6 +1,7 @@
 package addresses
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -76,12 +77,17 @@ func (s site) areCut(open []connection) {
 // awaitForgotten waits until the agent of n1 counts no address of an end among the servers.
 func (s site) awaitForgotten(server end) {
 	s.t.Helper()
-	s.eventually(fmt.Sprint("the end of the rights of ", server.addrs), func() bool {
-		text, err := os.ReadFile(filepath.Join(s.agent.Dir(), "run/state/servers.json"))
-		isKnown := func(a netip.Addr) bool { return strings.Contains(string(text), fmt.Sprintf("%q", a)) }
-		return err == nil && !slices.ContainsFunc(server.addrs, isKnown)
-	})
+	s.eventually(fmt.Sprint("the end of the rights of ", server.addrs), func() bool { return !s.hasSaved(server) })
 	s.InForce(1)
+}
+
+// hasSaved reports whether the agent of n1 has stored an address of an end among the servers.
+func (s site) hasSaved(server end) bool {
+	text, err := os.ReadFile(filepath.Join(s.agent.Dir(), "run/state/servers.json"))
+	if !errors.Is(err, os.ErrNotExist) {
+		require.NoError(s.t, err)
+	}
+	return slices.ContainsFunc(server.addrs, func(a netip.Addr) bool { return strings.Contains(string(text), fmt.Sprintf("%q", a)) })
 }
 
 func (s site) drainingServer() {
@@ -98,7 +104,7 @@ func (s site) drainingServer() {
 	leave := func() {
 		witness := end{addrs: addrs("198.51.100.2", "2001:db8:1::2")}
 		s.serveAPI(witness)
-		s.says("bpf ipcache", witness.addrs[1].String())
+		s.eventually("the saving of the witness", func() bool { return s.hasSaved(witness) })
 		s.serveAPI(successor)
 		s.says("bpf ipcache", successor.addrs[1].String())
 		s.awaitForgotten(witness)
