@@ -164,6 +164,8 @@ OUT_OF_LINE int needs_no_identity(struct __sk_buff *skb, __u32 family)
 
 	e = family == FAMILY_V4 ? find_packet(&p, FAMILY_V4, &key, &j) : find_packet(&p, FAMILY_V6, &key, &j);
 	p.reply = e && is_reply(e, &j);
+
+	/* Only the identity of the prefix is kept, because an ipBlock holds whatever the pod's labels are. */
 	identify_remote(p.saddr, p.family, ORIGIN_OUTSIDE, &p.src_identity, &p.src_prefix_identity);
 	p.src_identity = IDENTITY_UNKNOWN_POD;
 	return !judge_direction(&p, j.responder.word, j.responder.endpoint, p.reply ? DIR_EGRESS : DIR_INGRESS);

@@ -44,17 +44,34 @@ func TestTheAddressesOfAServiceChangeAVerdictOnlyIfTheInputInstallsWeir(t *testi
 
 func TestAClusterIPAndAClusterNameStandForTheBackends(t *testing.T) {
 	service := strings.Replace(publicDB, "type: LoadBalancer", "clusterIP: 10.96.0.20", 1)
-	const byName = `egress: [{toFQDNs: [{matchName: db.default.svc.cluster.local}]}, {toCIDR: [10.96.0.20/32]},
-	  {toEndpoints: [{}], toPorts: [{ports: [{port: "53"}], rules: {dns: [{matchPattern: "*"}]}}]}]`
-	inRepository(t, "pods.yaml", webAndDB+service, "policy.yaml", rulesOfWeb(byName))
+	byName := func(match string) string {
+		return rulesOfWeb(`egress: [{toFQDNs: [{` + match + `}]}, {toCIDR: [10.96.0.20/32]},
+		  {toEndpoints: [{}], toPorts: [{ports: [{port: "53"}], rules: {dns: [{matchPattern: "*"}]}}]}]`)
+	}
+	names := []string{"db.default.svc.cluster.local", "DB.default.svc.", "db.default", "10.96.0.20"}
+	inRepository(t, "pods.yaml", webAndDB+service)
 
-	policySays(t, "explain web db.default.svc.cluster.local 80", exitNo, "default/db 8080/TCP")
-	policySays(t, "explain web 10.96.0.20 80", exitNo, "default/db 8080/TCP")
-	policySays(t, "lint .", exitNo, "WL110", "toServices")
+	for _, match := range []string{
+		"matchName: db.default.svc.cluster.local", "matchName: db.default",
+		"matchPattern: '*.default.svc.cluster.local'", "matchPattern: '*.svc.cluster.local'", "matchPattern: '**.cluster.local'",
+	} {
+		write(t, "policy.yaml", byName(match))
+		policySays(t, "lint .", exitNo, "WL110", "toServices")
+		for _, name := range names {
+			policySays(t, "explain web "+name+" 80", exitNo, "default/db 8080/TCP")
+		}
+	}
+
+	for _, match := range []string{"matchName: db.example", "matchName: db.default.svc.east.local", "matchPattern: '*'", "matchPattern: '*.other.svc.cluster.local'"} {
+		write(t, "policy.yaml", byName(match))
+		require.NotContains(t, policySays(t, "lint .", exitOK), "WL110", match)
+	}
 
 	write(t, "policy.yaml", rulesOfWeb("egress: [{toEndpoints: [{matchLabels: {app: db}}]}]"))
-	policySays(t, "explain web db.default.svc.cluster.local 80", exitOK)
-	policySays(t, "explain web 10.96.0.20 80", exitOK)
+	for _, name := range names {
+		policySays(t, "explain web "+name+" 80", exitOK)
+	}
+	policySays(t, "explain web db.db.default.svc 8080", exitOK, "default/web -> default/db 8080/TCP")
 }
 
 func TestARuleForTheAPIServerNeedsItsTargetPort(t *testing.T) {

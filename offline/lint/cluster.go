@@ -131,7 +131,7 @@ func (l *linter) newCluster(more []simulate.Pod) (*cluster, error) {
 		}
 	}
 	// A rule for other nodes does not cover an API server, which may be elsewhere.
-	server := identity.IdentityMap{identity.MaxLocalIdentity: {labels.Reserved(labels.NameKubeAPIServer)}}
+	server := identity.IdentityMap{identity.MaxLocalIdentity: apiServerLabels()}
 	c.Index, _ = c.Index.Apply(policy.Events{Added: server, Select: peers})
 	ports := map[identity.NumericIdentity]string{}
 	names := map[identity.NumericIdentity]types.NamedPorts{}

@@ -281,6 +281,7 @@ func (e End) peer(own *policy.SelectorPolicy) explain.Peer {
 	p := explain.Peer{Name: e.Name, Identity: e.Identity, PrefixIdentity: e.Prefix, Policy: own, Addr: e.Addr}
 	if e.HostPod != "" {
 		p.Name, p.Reason = e.HostPod, explain.HostNetwork(e.Identity)
+		p.IsHostPod = true
 	}
 	return p
 }

@@ -18,15 +18,26 @@ func Ask(c *simulate.Cluster, q target.Question) (target.Result, error) {
 
 // askByNames also takes the names of workloads that have several pods.
 func (c cluster) askByNames(q target.Question) (target.Result, error) {
-	if s := c.Catalog().ServiceWithPods(q.To); s != nil {
-		q.To = target.ServicePrefix + s.Key()
-	}
-
+	q.To = c.behindDNSName(q.To)
 	from, to := replicatedWorkload(c.Cluster, q.From), replicatedWorkload(c.Cluster, q.To)
 	if from != nil || to != nil {
 		return c.askWorkloads(q, from, to)
 	}
 	return c.ask(q)
+}
+
+// behindDNSName returns the pod or the Service to which a DNS name of the cluster leads. Other names stay as they are.
+func (c cluster) behindDNSName(name string) string {
+	inside := target.ParseServiceName(name)
+	if !target.LeadsToPods(inside.Among(c.Catalog().Services)) {
+		return name
+	}
+
+	pod := inside.Namespace + "/" + inside.Pod
+	if _, isKnown := c.Ends(pod); isKnown {
+		return pod
+	}
+	return target.ServicePrefix + inside.Key()
 }
 
 // ask adds the frontends of Services and the egress gateways to the answers of target.Ask.
@@ -57,8 +68,10 @@ func (c cluster) doubtNodeOfHostPods(answers []target.Answer) {
 			end, hostPod = &q.To, a.To
 		}
 
-		isPlaced := c.endOf(a.From).Node != "" && c.endOf(a.To).Node != ""
-		if hostPod.Network == "" || end.Identity != identity.ReservedHost || isPlaced {
+		if hostPod.Network == "" || end.Identity != identity.ReservedHost {
+			continue
+		}
+		if c.endOf(a.From).Node != "" && c.endOf(a.To).Node != "" {
 			continue
 		}
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/weirnet/weir/pkg/flow"
 	"github.com/weirnet/weir/pkg/identity"
@@ -151,20 +150,15 @@ func (x Explainer) limitOfNames() string {
 	return "the DNS proxy has reached a limit, such as that of 16,384 records for a pod, so lookups open no new addresses; weir fqdn cache shows what fills it, and weir fqdn clean makes room"
 }
 
-// resolve returns the addresses of a DNS name. It knows [POD.]SERVICE.NAMESPACE.svc without a lookup, with or without the usual domain.
+// resolve returns the addresses of a DNS name. It knows the names of Services and their pods without a lookup.
 func (x Explainer) resolve(name string) ([]netip.Addr, error) {
-	const domain = ".cluster.local"
-	short := strings.TrimSuffix(types.CanonicalName(name), domain)
-	words := strings.Split(short, ".")
-	if slices.Reverse(words); len(words) < 3 || len(words) > 4 || words[0] != "svc" {
-		return x.addrsOf(name)
-	}
+	inside := target.ParseServiceName(name)
 	services, _ := x.Sources.Services()
-	switch s := services[words[1]+"/"+words[2]]; {
+	switch s := inside.Among(services); {
 	case s == nil:
 		return x.addrsOf(name)
-	case len(words) == 4:
-		if pod := x.Pods.find(s.Namespace, words[3]); pod != nil && s.Headless {
+	case inside.Pod != "":
+		if pod := x.Pods.find(s.Namespace, inside.Pod); pod != nil && s.Headless {
 			return pod.IPs, nil
 		}
 	case len(s.ClusterIPs) > 0:
@@ -172,5 +166,5 @@ func (x Explainer) resolve(name string) ([]netip.Addr, error) {
 	case s.Headless && len(s.Addresses) > 0:
 		return s.Addresses, nil
 	}
-	return x.addrsOf(short + domain)
+	return x.addrsOf(inside.Full())
 }

@@ -110,6 +110,7 @@ func (x Explainer) asPod(out target.End, p *workload.Pod) target.End {
 	out.Reason = fmt.Sprintf("the pod runs on node %s", p.Node)
 	if p.HostNetwork {
 		out.Reason = explain.HostNetwork(out.Identity)
+		out.IsHostPod = true
 		out.Network = cmp.Or(p.Node, x.Pods.Node, "this node")
 	} else if kind := x.Pods.kindWithoutAgent(p); kind != "" {
 		out.Reason = fmt.Sprintf("the pod runs on the %s node %s, where no agent enforces policies", kind, p.Node)

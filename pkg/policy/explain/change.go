@@ -338,7 +338,7 @@ func (s search) peerIn(p *types.Policy) string {
 		return "the entity " + entity
 	case entity != "" && peer.Addr.IsValid() && (peer.Masqueraded || strings.Contains(peer.Name, ".")):
 		return peer.Addr.String()
-	case entity != "" && strings.Contains(peer.Name, "/"): // no selector matches a pod of the host network
+	case entity != "" && peer.IsHostPod: // no selector matches it
 		return "the address of its node"
 	}
 	return peer.Name

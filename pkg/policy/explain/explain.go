@@ -35,6 +35,8 @@ type Peer struct {
 	Unnamed string
 	// Masqueraded means that Addr is a node's, and stands for a client of that node.
 	Masqueraded bool
+	// IsHostPod means that Name is that of a pod of the host network, which has the Identity of its node.
+	IsHostPod bool
 }
 
 // closed reports whether the data plane denies the end without asking a policy.

@@ -76,23 +76,6 @@ func (c Catalog) exposedAt(addr netip.Addr, port Port) string {
 	return ""
 }
 
-// ServiceWithPods returns the Service to whose pods a DNS name [POD.]SERVICE.NAMESPACE.svc[.cluster.local] leads, or nil.
-func (c Catalog) ServiceWithPods(name string) *workload.Service {
-	name = strings.TrimSuffix(strings.TrimSuffix(strings.ToLower(name), "."), ".cluster.local")
-	name, isInside := strings.CutSuffix(name, ".svc")
-	words := strings.Split(name, ".")
-	if !isInside || len(words) < 2 || len(words) > 3 {
-		return nil
-	}
-
-	slices.Reverse(words)
-	s := c.Services[words[0]+"/"+words[1]]
-	if s == nil || len(s.Selector) == 0 || s.ExternalName != "" {
-		return nil
-	}
-	return s
-}
-
 // Pod is a pod that a Service may select. It may use the network of its node.
 type Pod struct {
 	Name   string          // namespace/name
@@ -351,11 +334,11 @@ func (r *resolver) ownBackends(s *workload.Service, p workload.ServicePort, dire
 func (r *resolver) alias(s *workload.Service, p Port) error {
 	host := strings.TrimSuffix(s.ExternalName, ".")
 	r.Notes.add("Service %s is an alias of %s", s.Key(), host)
-	words := strings.SplitN(host, ".", 4) // NAME.NAMESPACE.svc.DOMAIN
-	inside := len(words) >= 3 && words[2] == "svc" &&
-		(len(words) == 3 || words[3] == "cluster.local" || r.Services[words[1]+"/"+words[0]] != nil)
-	if !inside {
-		if strings.HasSuffix(host, ".cluster.local") {
+	name := ParseServiceName(host)
+	isService := name.Service != "" && name.Pod == "" && !name.IsShort // no search list completes an alias
+	isInside := !name.HasOtherDomain || r.Services[name.Key()] != nil
+	if !isService || !isInside {
+		if strings.HasSuffix(host, "."+ClusterDomain) {
 			return diagnosis.WithFix(fmt.Errorf("Service %s is an alias of %s, which is in the cluster but is not a Service", s.Key(), host), "ask about the pod instead")
 		}
 		r.add(Backend{Host: host, Proto: p.Proto, Port: p.Number})
@@ -365,7 +348,7 @@ func (r *resolver) alias(s *workload.Service, p Port) error {
 		return diagnosis.WithFix(fmt.Errorf("Service %s is part of a loop of aliases", s.Key()), "correct its spec.externalName")
 	}
 	defer func() { r.aliases-- }()
-	next, err := r.usable(words[1] + "/" + words[0])
+	next, err := r.usable(name.Key())
 	if err != nil {
 		return diagnosis.Wrap("Service "+s.Key()+" is an alias of "+host, err)
 	}
