@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirnet/weir/pkg/policy/target"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // clusterNames finds the names of toFQDNs that lead to pods, which no name matches.
@@ -23,20 +23,20 @@ func (l *linter) clusterNames(p part) {
 
 // serviceMeantBy returns the first Service with pods that a name or a pattern stands for, or "".
 func (l *linter) serviceMeantBy(m types.NameMatch) string {
-	if s := target.ParseServiceName(string(m)).Among(l.world.Services); target.LeadsToPods(s) {
+	if s := workload.ParseServiceName(string(m)).Among(l.world.Services); s.LeadsToPods() {
 		return s.Key()
 	}
-	if !m.IsPattern() || !strings.HasSuffix(string(m), "."+target.ClusterDomain) {
+	if !m.IsPattern() || !strings.HasSuffix(string(m), "."+workload.ClusterDomain) {
 		return ""
 	}
 
 	for _, key := range slices.Sorted(maps.Keys(l.world.Services)) {
 		s := l.world.Services[key]
-		name := target.ServiceName{Service: s.Name, Namespace: s.Namespace}.Full()
+		name := workload.ServiceName{Service: s.Name, Namespace: s.Namespace}.Full()
 
 		// People expect *.svc.cluster.local to cover the names below it, although * matches no dot.
 		coversName := m.Matches(name) || strings.HasSuffix(name, strings.TrimPrefix(string(m), "*"))
-		if coversName && target.LeadsToPods(s) {
+		if coversName && s.LeadsToPods() {
 			return key
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/target"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // Ask puts a question to a cluster; see target.Ask.
@@ -28,8 +29,8 @@ func (c cluster) askByNames(q target.Question) (target.Result, error) {
 
 // behindDNSName returns the pod or the Service to which a DNS name of the cluster leads. Other names stay as they are.
 func (c cluster) behindDNSName(name string) string {
-	inside := target.ParseServiceName(name)
-	if !target.LeadsToPods(inside.Among(c.Catalog().Services)) {
+	inside := workload.ParseServiceName(name)
+	if !inside.Among(c.Catalog().Services).LeadsToPods() {
 		return name
 	}
 

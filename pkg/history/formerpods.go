@@ -3,9 +3,9 @@ package history
 import (
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // formerPod stands for an address that a node took for an outside one, although the record knows it as a pod's.
@@ -24,11 +24,12 @@ func (e *End) AsDepartedNode() *End {
 
 // WithPodsRecognised returns the rows with an unknown pod in place of each outside end that is really a pod. A node
 // takes a pod for the outside while it does not know the pod's network: just after its start, and after the pod's node has left.
-// The address of that node itself is treated alike.
+// The address of that node itself is treated alike, and so is a cluster IP, which the last packets of a connection to a removed backend show.
 func WithPodsRecognised(rows []*Row) []*Row {
 	rows = WithPodsNamed(rows)
 	addresses := map[netip.Addr]bool{}
 	names := map[string]bool{}
+	services := map[string]bool{}
 	for _, r := range rows {
 		if r.Example.FromPod != "" && r.From.Namespace() != "" {
 			addresses[r.Example.FromAddr], names[r.Example.FromPod] = true, true
@@ -36,6 +37,17 @@ func WithPodsRecognised(rows []*Row) []*Row {
 		if r.Example.ToPod != "" && r.To.Namespace() != "" {
 			addresses[r.Example.ToAddr], names[r.Example.ToPod] = true, true
 		}
+		if r.Example.Service != "" && r.To.Namespace() != "" {
+			services[r.Example.Service] = true
+		}
+	}
+
+	leadsToPod := func(text string) bool {
+		name := workload.ParseServiceName(text)
+		if name.Pod == "" {
+			return services[name.Key()] && !name.IsShort && !name.HasOtherDomain
+		}
+		return names[name.Namespace+"/"+name.Pod] && !name.IsShort
 	}
 
 	// A host with another name may really be outside, because some networks give pods and machines the same addresses.
@@ -43,7 +55,7 @@ func WithPodsRecognised(rows []*Row) []*Row {
 		if e.Prefix.IsSingleIP() {
 			return addresses[e.Prefix.Addr()] && !e.Is(labels.NameKubeAPIServer)
 		}
-		return slices.ContainsFunc(e.Names, func(name string) bool { return names[podOfName(name)] })
+		return slices.ContainsFunc(e.Names, leadsToPod)
 	}
 
 	recognised := slices.Clone(rows)
@@ -102,13 +114,4 @@ func WithPodsNamed(rows []*Row) []*Row {
 		}
 	}
 	return named
-}
-
-// podOfName returns NAMESPACE/POD for a name of the form POD.SERVICE.NAMESPACE.svc, and otherwise "".
-func podOfName(name string) string {
-	parts := strings.Split(name, ".")
-	if len(parts) < 4 || parts[3] != "svc" {
-		return ""
-	}
-	return parts[2] + "/" + parts[0]
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/target"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // withNames gives an outside address the identity of the DNS names that it has for the source, as
@@ -152,7 +153,7 @@ func (x Explainer) limitOfNames() string {
 
 // resolve returns the addresses of a DNS name. It knows the names of Services and their pods without a lookup.
 func (x Explainer) resolve(name string) ([]netip.Addr, error) {
-	inside := target.ParseServiceName(name)
+	inside := workload.ParseServiceName(name)
 	services, _ := x.Sources.Services()
 	switch s := inside.Among(services); {
 	case s == nil:

@@ -334,11 +334,11 @@ func (r *resolver) ownBackends(s *workload.Service, p workload.ServicePort, dire
 func (r *resolver) alias(s *workload.Service, p Port) error {
 	host := strings.TrimSuffix(s.ExternalName, ".")
 	r.Notes.add("Service %s is an alias of %s", s.Key(), host)
-	name := ParseServiceName(host)
+	name := workload.ParseServiceName(host)
 	isService := name.Service != "" && name.Pod == "" && !name.IsShort // no search list completes an alias
 	isInside := !name.HasOtherDomain || r.Services[name.Key()] != nil
 	if !isService || !isInside {
-		if strings.HasSuffix(host, "."+ClusterDomain) {
+		if strings.HasSuffix(host, "."+workload.ClusterDomain) {
 			return diagnosis.WithFix(fmt.Errorf("Service %s is an alias of %s, which is in the cluster but is not a Service", s.Key(), host), "ask about the pod instead")
 		}
 		r.add(Backend{Host: host, Proto: p.Proto, Port: p.Number})

@@ -4,7 +4,7 @@
 // Catalog.Resolve turns the name of a Service or an Ingress, such as "svc:shop/api:80", into its backends, each with
 // the port on which the connection arrives. Policies judge these connections; they never see the address or the port of
 // a Service. For a headless Service, the name of a port means its targetPort, because that is the number in its SRV
-// record. ParseServiceName reads the DNS names of Services.
+// record.
 //
 // Split divides a CIDR, or the world, into regions that every policy treats alike. Ask judges every connection for
 // which a question stands: from each source to each backend, address or region. The Result groups them into parts that

@@ -1,11 +1,8 @@
-package target
+package workload
 
 import (
 	"slices"
 	"strings"
-
-	"github.com/weirnet/weir/pkg/policy/types"
-	"github.com/weirnet/weir/pkg/workload"
 )
 
 // ClusterDomain is the usual DNS domain of a cluster.
@@ -25,7 +22,7 @@ type ServiceName struct {
 // ParseServiceName takes a DNS name apart. A name of another form gives the zero value, which names no Service.
 func ParseServiceName(name string) ServiceName {
 	parsed := ServiceName{IsShort: true}
-	name = types.CanonicalName(name)
+	name = strings.ToLower(strings.TrimSuffix(name, "."))
 
 	// The last "svc" counts, because a namespace may have that name too.
 	if i := strings.LastIndex(name+".", ".svc."); i >= 0 {
@@ -51,7 +48,7 @@ func ParseServiceName(name string) ServiceName {
 func (n ServiceName) Key() string { return n.Namespace + "/" + n.Service }
 
 // Among returns the Service of this name in the usual domain, or nil.
-func (n ServiceName) Among(services map[string]*workload.Service) *workload.Service {
+func (n ServiceName) Among(services map[string]*Service) *Service {
 	if n.HasOtherDomain {
 		return nil
 	}
@@ -63,7 +60,7 @@ func (n ServiceName) Full() string {
 	return strings.TrimPrefix(n.Pod+"."+n.Service+"."+n.Namespace+".svc."+ClusterDomain, ".")
 }
 
-// LeadsToPods reports whether a Service exists and selects its backends among the pods.
-func LeadsToPods(s *workload.Service) bool {
+// LeadsToPods reports whether a Service selects its backends among the pods. It takes a nil receiver.
+func (s *Service) LeadsToPods() bool {
 	return s != nil && len(s.Selector) > 0 && s.ExternalName == ""
 }
