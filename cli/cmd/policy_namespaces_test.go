@@ -260,7 +260,63 @@ func TestTheSelectorLosesAsFewPodsAsItCan(t *testing.T) {
 	assert.False(t, s.allows(pgBouncer, primary, 80))
 
 	s.saw(verdictsOf(adviceWeb, exporter, 80), verdictsOf(adviceWeb, pgBouncer, 80), verdictsOf(adviceWeb, cache, 80))
-	assert.Regexp(t, `stays open: the ingress of data/(cache|exporter), which no policy selects`, s.suggest("--replace"))
+	assert.NotContains(t, s.suggest("--replace", "--live"), "which no policy selects")
+	for _, pod := range []gen.EventPeer{exporter, cache} {
+		assert.True(t, s.allows(adviceWeb, pod, 80))
+		assert.False(t, s.allows(intruder, pod, 80))
+	}
+	assert.False(t, s.allows(pgBouncer, primary, 80))
+}
+
+func TestASiblingOfAPodThatTheUserHasClosedIsClosedToo(t *testing.T) {
+	s := newAdviceScene(t)
+	primary := scenePod("data/pg-0", "StatefulSet/pg", "app=pg", "component=primary")
+	replica := scenePod("data/read-0", "StatefulSet/read", "app=pg", "component=read")
+	write(t, "policies/data/own.yaml", `{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {namespace: data, name: pg},
+  spec: {podSelector: {matchLabels: {app: pg, component: primary}}}}`)
+	calls := slices.Concat(verdictsOf(adviceWeb, pgBouncer, 80), verdictsOf(wikiWeb, adviceWeb, 80))
+	s.saw(calls)
+	s.suggest("--per-namespace", "--trust", "wiki")
+
+	s.saw(calls, verdictsOf(adviceWeb, replica, 5432))
+	assert.Contains(t, s.suggest(), "data/read, which no policy selects", "without the cluster, a policy of the user may be unknown")
+	assert.NotContains(t, s.suggest("--live"), "which no policy selects")
+	assert.Contains(t, s.suggest("--live"), "0 files changed")
+	s.weir("policy", "lint", "policies")
+	assert.False(t, s.allows(intruder, replica, 5432))
+	assert.False(t, s.allows(adviceWeb, replica, 80))
+	assert.False(t, s.allows(adviceWeb, pgBouncer, 5432))
+	for _, client := range []gen.EventPeer{adviceWeb, pgBouncer, otherNode, wikiWeb} {
+		assert.True(t, s.allows(client, replica, 5432))
+		assert.False(t, s.allows(client, primary, 5432))
+	}
+
+	s.saw(calls, verdictsOf(adviceWeb, replica, 80), verdictsOf(adviceWeb, pgBouncer, 5432))
+	s.suggest("--revoke", "wiki")
+	assert.True(t, s.allows(adviceWeb, replica, 80), "the rule of one policy does not count for the other")
+	assert.True(t, s.allows(adviceWeb, pgBouncer, 5432))
+	assert.False(t, s.allows(wikiWeb, replica, 5432))
+
+	s.suggest("-n", "data", "--replace")
+	assert.True(t, s.allows(adviceWeb, replica, 80))
+	assert.False(t, s.allows(pgBouncer, replica, 5432))
+}
+
+func TestAPolicyInOneMemberOpensNoPodOfTheOthers(t *testing.T) {
+	s := newAdviceScene(t)
+	s.saw(callsOfPreviews("pr-1", "pr-2"))
+	s.suggest("--per-namespace", "--group-namespaces", "purpose=preview")
+
+	write(t, "policies/pr-1/own.yaml", `{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {namespace: pr-1, name: api},
+  spec: {podSelector: {matchLabels: {app: api}}}}`)
+	for _, want := range []string{"now leaves out the pods of NetworkPolicy pr-1/api", "0 files changed"} {
+		assert.Contains(t, s.suggest("--live"), want)
+		assert.False(t, s.allows(sceneApp("pr-1/web"), sceneApp("pr-1/api"), 80))
+		for _, member := range []string{"pr-2", "pr-3"} {
+			assert.True(t, s.allows(sceneApp(member+"/web"), sceneApp(member+"/api"), 80))
+			assert.False(t, s.allows(intruder, sceneApp(member+"/api"), 80))
+		}
+	}
 }
 
 func TestARepairInACoarseNamespaceNamesTheClientsNamespace(t *testing.T) {
@@ -391,4 +447,15 @@ func TestWarningsAboutUnseenCallsShareOneLine(t *testing.T) {
 	output := s.suggest("--live", "--per-namespace")
 	assert.Equal(t, 1, strings.Count(output, "warning:"), output)
 	assert.Regexp(t, `warning: these workloads did not run or start within the record.*: .*shop/report`, output)
+}
+
+func TestAGroupGainsAndLosesATrustedClient(t *testing.T) {
+	s := newAdviceScene(t)
+	s.saw(callsOfPreviews("pr-1", "pr-2"), verdictsOf(wikiWeb, advicePG, 5432))
+	s.suggest("--per-namespace", "--group-namespaces", "purpose=preview", "--trust", "data")
+	require.True(t, s.allows(advicePG, sceneApp("pr-3/api"), 22))
+
+	s.suggest("--trust", "wiki", "--revoke", "data")
+	assert.True(t, s.allows(wikiWeb, sceneApp("pr-3/api"), 22))
+	assert.False(t, s.allows(advicePG, sceneApp("pr-3/api"), 22))
 }

@@ -271,6 +271,20 @@ func TestOnlyTheCallerWorldMakesAPortPublic(t *testing.T) {
 	}
 }
 
+func TestARepairForThePodsThatCallAHostPortSaysThatItAdmitsTheWorld(t *testing.T) {
+	cluster, err := inventory.Read([]byte(`{kind: Deployment, metadata: {name: web, namespace: shop}, spec: {selector: {matchLabels: {app: web}},
+  template: {spec: {containers: [{ports: [{containerPort: 80, hostPort: 80}]}]}}}}`))
+	require.NoError(t, err)
+	bridge := outside()
+	bridge.Forwarded = true
+
+	q := requestFor(t, []string{denyAll}, denied(bridge, pod("web"), 80))
+	q.Cluster = cluster
+	q.From = []string{"world"}
+	plan, _, _ := planned(t, q)
+	require.Contains(t, fmt.Sprint(plan.Warnings), "host port 80/TCP also allows outside clients")
+}
+
 func TestTheSelectorsOfTheRulesKeepTheirWarnings(t *testing.T) {
 	bare := pod("db")
 	bare.Labels = bare.Labels[1:]

@@ -148,6 +148,11 @@ func (a *Adder) Warnings(c *traffic.Connection) (warnings []string) {
 			warnings = append(warnings, w.doubts...)
 		}
 	}
+
+	// An addition has no deny rule; see denyOutside.
+	if flows, _ := a.flowsOf(c, types.Ingress); slices.ContainsFunc(flows, isFromBridge) {
+		warnings = append(warnings, openHostPort(flows[0].to.workload(), flows[0].port))
+	}
 	return append(warnings, a.PortWarnings(c)...)
 }
 
@@ -176,7 +181,7 @@ func (a *Adder) flowsOf(c *traffic.Connection, dir types.Direction) ([]flow, err
 	s.from.pod, s.to.pod = a.pods[c.From], a.pods[c.To]
 	s.from, s.to = s.from.selected(), s.to.selected()
 	if s.from.unselectable || s.to.unselectable || s.ends()[dir].pod == nil {
-		return nil, errors.New("a pod has no known label that stays; give its template one")
+		return nil, errors.New("a pod has no known label that stays; give its template one, and let it run again")
 	}
 	if s.to.outside() && len(s.names) > 0 && !s.port.isDNS() {
 		s.to.name = s.names[0]

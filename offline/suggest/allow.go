@@ -98,7 +98,7 @@ func allow(e gen.Event, dir types.Direction, around Surroundings, write func(m *
 	m.chooseNarrowSelectors(&one[0], around)
 	f.from, f.to = one[0].from.selected(), one[0].to.selected()
 	if f.from.unselectable || f.to.unselectable {
-		return Result{}, errors.New("a pod has no known label that stays; give its template one")
+		return Result{}, errors.New("a pod has no known label that stays; give its template one, and let it run again")
 	}
 
 	plain := slices.IndexFunc(e.Destination.Names, func(name string) bool { return !types.NameMatch(name).IsPattern() })

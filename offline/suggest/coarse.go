@@ -12,6 +12,7 @@ import (
 	"github.com/weirnet/weir/offline/traffic"
 	"github.com/weirnet/weir/pkg/history"
 	"github.com/weirnet/weir/pkg/labels"
+	"github.com/weirnet/weir/pkg/policy/clauses"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/pernamespace"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -37,7 +38,7 @@ func (m *maker) coarsePolicies(namespace string) error {
 	m.result.Proposal.Coarse = append(m.result.Proposal.Coarse, m.nsGroups.membersOf(namespace)...)
 	policy := m.coarsePolicy(namespace)
 
-	if err := m.rulesOfWorkloads(namespace, policy); err != nil {
+	if err := m.rulesOfWorkloads(namespace); err != nil {
 		return err
 	}
 	if policy == nil || policy.obstacle != nil {
@@ -48,7 +49,21 @@ func (m *maker) coarsePolicies(namespace string) error {
 		return err
 	}
 
-	all := wholeNamespace(namespace, pernamespace.Name)
+	for _, p := range policy.withFurther() {
+		if p.name == "" {
+			p.name = m.taken.take(pernamespace.Stem)
+		}
+		if err := m.writeCoarse(p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// writeCoarse writes one policy of a coarse namespace, or adds the rules that it lacks.
+func (m *maker) writeCoarse(policy *namespacePolicy) error {
+	namespace := policy.namespace
+	all := wholeNamespace(namespace, policy.name)
 	all.ingress = m.callsFromOtherNamespaces(policy)
 	if policy.kept != nil {
 		return m.growNamespacePolicy(all, policy.kept)
@@ -83,11 +98,12 @@ func (m *maker) coarsePolicy(namespace string) *namespacePolicy {
 	}
 
 	policy := m.newNamespacePolicy(namespace, labels.Selector{})
+	m.coverLeftOut(policy, labels.Selector{})
 	known := m.podsIn(namespace)
 	switch {
 	case policy.obstacle != nil:
 		m.note("%s gets no policy for the whole namespace, because that would open what %s closes for all its pods", namespace, policy.obstacle.Resource)
-	case len(known) > 0 && !slices.ContainsFunc(known, policy.pods.Matches):
+	case len(known) > 0 && policy.further == nil && !slices.ContainsFunc(known, policy.pods.Matches):
 		m.note("%s gets no policy for the whole namespace, because all its pods must be left to your own: %s", namespace, namesOf(policy.closing))
 	default:
 		m.coarse.policies[namespace] = policy
@@ -102,7 +118,7 @@ func (m *maker) callsFromOtherNamespaces(policy *namespacePolicy) (calls []flow)
 		return !policy.pods.Matches(f.to.pod.identity)
 	})
 	for _, w := range m.byNamespace[policy.namespace] {
-		if policy.selects(w) {
+		if m.selects(policy, w) {
 			flows = append(flows, m.flows[side{w.id, types.Ingress}]...)
 		}
 	}
@@ -128,7 +144,9 @@ func (m *maker) callsFromOtherNamespaces(policy *namespacePolicy) (calls []flow)
 }
 
 func (m *maker) growNamespacePolicy(all subject, kept *keptPolicy) error {
-	earlier := m.growth.find(all.namespace, func(k *keptPolicy) bool { return pernamespace.IsPolicy(k.before) && !k.isOpening() })
+	earlier := m.growth.find(all.namespace, func(k *keptPolicy) bool {
+		return pernamespace.IsPolicy(k.before) && !k.isOpening() && clauses.Implies(kept.before.Subject, k.before.Subject)
+	})
 	if err := m.dropCovered(&all, earlier); err != nil || all.isEmpty() {
 		return err
 	}
@@ -136,14 +154,15 @@ func (m *maker) growNamespacePolicy(all subject, kept *keptPolicy) error {
 	return nil
 }
 
-// rulesOfWorkloads allows the outside clients of the policy's pods, and the calls that the user's own policies have
-// let pass only in audit. These rules isolate nothing. policy may be nil.
-func (m *maker) rulesOfWorkloads(namespace string, policy *namespacePolicy) error {
+// rulesOfWorkloads allows the outside clients of the pods that the namespace's policies close, and the calls that the
+// user's own policies have let pass only in audit. These rules isolate nothing.
+func (m *maker) rulesOfWorkloads(namespace string) error {
 	var subjects []*subject
 	for _, w := range m.byNamespace[namespace] {
-		s := &subject{group: w.group, workload: w, judged: map[types.Direction]bool{types.Ingress: policy.selects(w)}}
+		isClosed := m.isClosedByNamespace(w)
+		s := &subject{group: w.group, workload: w, judged: map[types.Direction]bool{types.Ingress: isClosed}}
 		isAudited := func(f flow, dir types.Direction) bool { return m.growth.audited[leg{f.key(), dir}] }
-		isFromOutside := func(f flow) bool { return policy.selects(w) && !f.from.isPod() && !isFromNode(f) }
+		isFromOutside := func(f flow) bool { return isClosed && !f.from.isPod() && !isFromNode(f) }
 
 		ingress := slices.DeleteFunc(slices.Clone(m.flows[side{w.id, types.Ingress}]), func(f flow) bool {
 			return !isFromOutside(f) && !isAudited(f, types.Ingress)
@@ -154,7 +173,7 @@ func (m *maker) rulesOfWorkloads(namespace string, policy *namespacePolicy) erro
 		s.declared = slices.DeleteFunc(m.declaredFlows(*s), isFromNode)
 
 		for _, f := range slices.Concat(s.ingress, s.declared) {
-			if isFromOutside(f) {
+			if isFromOutside(f) && !isFromBridge(f) {
 				m.coarse.public = append(m.coarse.public, fmt.Sprintf("%s %s", w, f.port))
 			}
 		}

@@ -75,7 +75,7 @@ func (m *maker) listOpenInCoarse() (lines []string) {
 		}
 
 		for _, w := range m.byNamespace[namespace] {
-			if !m.coarse.policies[namespace].selects(w) && m.isolatedBy(w, types.Ingress) == nil && !m.isGone(w.pods...) {
+			if !m.isClosedByNamespace(w) && m.isolatedBy(w, types.Ingress) == nil && !m.isGone(w.pods...) {
 				unselected = append(unselected, w.String())
 			}
 			for _, p := range m.policiesOf(w) {

@@ -298,6 +298,17 @@ func (g *growth) allowsPort(w *workload, p port) bool {
 	})
 }
 
+// admitsOutside reports whether an earlier suggestion lets some outside address reach a port of a workload.
+func (g *growth) admitsOutside(w *workload, p port) bool {
+	worlds := []labels.LabelArray{{labels.Reserved(labels.NameWorldIPv4)}, {labels.Reserved(labels.NameWorldIPv6)}}
+	isOutside := func(peer *types.Peer) bool {
+		return peer == nil || peer.CIDR != nil || (peer.Labels != nil && slices.ContainsFunc(worlds, peer.Labels.Matches))
+	}
+	return g != nil && slices.ContainsFunc(clausesOf(g.selecting[w]), func(c clauses.Clause) bool {
+		return c.Allows() && c.Direction == types.Ingress && c.HasPort(types.Port{Proto: p.proto, Port: p.number}) && isOutside(c.Peer)
+	})
+}
+
 // clausesOf leaves out the subjects, because the caller has chosen the policies for one.
 func clausesOf(kept []*keptPolicy) (all []clauses.Clause) {
 	for _, k := range kept {

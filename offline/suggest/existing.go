@@ -42,6 +42,7 @@ func (m *maker) readExisting() {
 		translated, err := k8s.Translate(o, options)
 		m.coarse.existing = append(m.coarse.existing, translated.Policies...)
 		m.coarse.isForNamespace[o.ID()] = slices.ContainsFunc(translated.Policies, pernamespace.IsPolicy)
+		m.coarse.isCoarse[o.ID()] = slices.ContainsFunc(translated.Policies, pernamespace.IsCoarse)
 
 		o = m.asSuggestionOfGroup(o)
 		m.rememberIgnored(o)
@@ -173,7 +174,7 @@ func (m *maker) listOpen() (lines []string) {
 		}
 
 		for _, dir := range directions {
-			byNamespace := m.deniesByDefault(w.namespace) || (dir == types.Ingress && m.coarse.policies[w.namespace].selects(w))
+			byNamespace := m.deniesByDefault(w.namespace) || (dir == types.Ingress && m.isClosedByNamespace(w))
 			if !m.judged[w.id][dir] && !byNamespace && m.isolatedBy(w, dir) == nil {
 				unisolated[dir] = append(unisolated[dir], w.String())
 			}

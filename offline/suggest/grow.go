@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/weirnet/weir/offline/proposal"
-	"github.com/weirnet/weir/offline/warnings"
 	"github.com/weirnet/weir/pkg/labels"
 	"github.com/weirnet/weir/pkg/policy/api"
 	"github.com/weirnet/weir/pkg/policy/clauses"
@@ -43,9 +42,6 @@ func (m *maker) growWorkload(s subject) error {
 	if slices.ContainsFunc(s.egress, func(f flow) bool { return m.coveredByDNS(f) && f.requests == nil }) {
 		m.warnOfLimitedLookups(s.workload)
 	}
-	if len(m.denyOutside(s)) > 0 { // a new deny rule would override the earlier rules
-		m.warnOf(s.workload, warnings.OpenHostPort, "", "%s: the rule for the pods that call its host port also allows outside clients", s.workload)
-	}
 
 	s.ingress, s.egress = m.withEphemeralRanges(s.ingress), m.withEphemeralRanges(s.egress)
 	s.egress = append(s.egress, lookups...)
@@ -58,6 +54,9 @@ func (m *maker) growWorkload(s subject) error {
 	own := slices.DeleteFunc(slices.Clone(selecting), func(k *keptPolicy) bool {
 		return k.isForNamespace() || !clauses.Implies(k.before.Subject, pods)
 	})
+	if m.denyOutside(s) != nil { // only a new policy gets deny rules
+		own = nil
+	}
 	return m.addRules(s, own)
 }
 

@@ -71,12 +71,21 @@ func (m *maker) onAnyNode(s *sighting) (flows []flow) {
 	return []flow{f}
 }
 
+// isFromBridge reports whether a flow stands for the pods that call a host port on their own node.
+func isFromBridge(f flow) bool {
+	return f.from.entity == labels.NameWorldIPv4 || f.from.entity == labels.NameWorldIPv6
+}
+
+func openHostPort(w *workload, p port) string {
+	return fmt.Sprintf("%s: the rule for the pods that call its host port %s also allows outside clients", w, p)
+}
+
 // denyOutside keeps outside clients from the host ports that only pods have used. No rule names a node's bridge alone:
 // the entity world of its family matches it, and no CIDR does. So CIDRs deny the rest of the world again.
 func (m *maker) denyOutside(s subject) (rules []api.IngressDenyRule) {
 	halves := map[string][]string{labels.NameWorldIPv4: {"0.0.0.0/1", "128.0.0.0/1"}, labels.NameWorldIPv6: {"::/1", "8000::/1"}}
 	for _, f := range s.ingress {
-		if halves[f.from.entity] == nil {
+		if !isFromBridge(f) {
 			continue
 		}
 
@@ -85,9 +94,8 @@ func (m *maker) denyOutside(s subject) (rules []api.IngressDenyRule) {
 		}
 		switch {
 		case slices.ContainsFunc(s.ingress, isOutsideCall):
-		case len(m.policiesOf(s.workload)) > 0: // a deny would override them
-			m.warnOf(s.workload, warnings.OpenHostPort, f.port.String(),
-				"%s: the rule for the pods that call its host port %s also allows outside clients", s.workload, f.port)
+		case len(m.policiesOf(s.workload)) > 0 || m.growth.admitsOutside(s.workload, f.port): // a deny would override them
+			m.warnOf(s.workload, warnings.OpenHostPort, f.port.String(), "%s", openHostPort(s.workload, f.port))
 		default:
 			hostPort := api.PortProtocol{Port: strconv.Itoa(int(f.port.number)), Protocol: f.port.proto.String()}
 			rules = append(rules, api.IngressDenyRule{

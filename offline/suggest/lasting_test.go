@@ -153,12 +153,18 @@ func TestAHostPortThatOnlyPodsUsedIsNotPublic(t *testing.T) {
 	}
 	fromOutside := call{from: outsider, to: agent, port: 8125}
 
-	r := suggestFor(t, cluster, suggest.Options{}, bridge("10.244.1.1"))
-	assert.Empty(t, cut(t, r, bridge("10.244.1.1"), bridge("10.244.7.1"), call{from: node, to: agent, port: 8125}))
-	assert.NotEmpty(t, cut(t, r, fromOutside))
+	for _, perNamespace := range []bool{false, true} {
+		var options suggest.Options
+		options.Layout.PerNamespace = perNamespace
 
-	r = suggestFor(t, cluster, suggest.Options{}, bridge("10.244.1.1"), fromOutside)
-	assert.Empty(t, cut(t, r, call{from: entity("203.0.113.9", "world-ipv4"), to: agent, port: 8125}))
+		r := suggestFor(t, cluster, options, bridge("10.244.1.1"))
+		assert.Empty(t, cut(t, r, bridge("10.244.1.1"), bridge("10.244.7.1"), call{from: node, to: agent, port: 8125}))
+		assert.NotEmpty(t, cut(t, r, fromOutside))
+		assert.NotContains(t, fmt.Sprint(r.Warnings), "outside clients")
+
+		r = suggestFor(t, cluster, options, bridge("10.244.1.1"), fromOutside)
+		assert.Empty(t, cut(t, r, call{from: entity("203.0.113.9", "world-ipv4"), to: agent, port: 8125}))
+	}
 }
 
 func TestACallToTheOwnNodeOpensOtherNodesOnlyIfItsServerMayMove(t *testing.T) {

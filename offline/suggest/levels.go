@@ -13,6 +13,7 @@ import (
 type coarseRun struct {
 	existing       []*types.Policy // of the directory and the cluster, as they are written
 	isForNamespace map[string]bool // by the ID of an existing policy
+	isCoarse       map[string]bool // likewise
 	levels         pernamespace.Levels
 	isDefault      bool // a namespace without suggestions becomes coarse
 	isUsed         bool // some namespace is coarse in this run
@@ -29,6 +30,7 @@ type coarseRun struct {
 func newCoarseRun() *coarseRun {
 	return &coarseRun{
 		isForNamespace: map[string]bool{},
+		isCoarse:       map[string]bool{},
 		policies:       map[string]*namespacePolicy{},
 		unselectable:   map[string][]flow{},
 		selected:       map[*workload]bool{},
@@ -89,6 +91,11 @@ func (m *maker) isCoarse(namespace string) bool {
 // isNamespacePolicy takes an earlier suggestion.
 func (m *maker) isNamespacePolicy(o k8s.Object) bool {
 	return m.coarse.isForNamespace[m.asWritten(o).ID()]
+}
+
+// isCoarsePolicy takes an earlier suggestion. That of a group shows its rule for the own pods only as it is written.
+func (m *maker) isCoarsePolicy(o k8s.Object) bool {
+	return m.coarse.isCoarse[m.asWritten(o).ID()]
 }
 
 // earlierNamespacePolicy returns the position of a namespace's own policy among its earlier suggestions, or -1.

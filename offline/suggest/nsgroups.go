@@ -164,15 +164,19 @@ func (m *maker) presentPods(namespace string) (pods []presentPod) {
 func (m *maker) policiesInGroup(w *workload) (policies []*types.Policy) {
 	for _, member := range m.nsGroups.membersOf(w.namespace) {
 		for _, policy := range slices.Concat(m.usersPolicies[member], m.usersPolicies[""]) {
-			selects := func(podLabels map[string]string) bool {
-				return w.selector.Matches(podLabels) && policy.Subject.Matches(m.identityIn(member, podLabels))
-			}
-			if slices.ContainsFunc(m.nsGroups.pods[member], selects) {
+			if m.hasPodOfMemberIn(w, member, policy.Subject) {
 				policies = append(policies, policy)
 			}
 		}
 	}
 	return policies
+}
+
+// hasPodOfMemberIn reports whether a selector matches a pod that a workload of a group has in one member.
+func (m *maker) hasPodOfMemberIn(w *workload, member string, s labels.Selector) bool {
+	return slices.ContainsFunc(m.nsGroups.pods[member], func(podLabels map[string]string) bool {
+		return w.selector.Matches(podLabels) && s.Matches(m.identityIn(member, podLabels))
+	})
 }
 
 // asSuggestionOfGroup returns an earlier policy of a group as one of the namespace that stands for it, and any other as it is.

@@ -18,14 +18,14 @@ import (
 // namespacePolicy is the policy for the ingress of a namespace, coarse or tightened, as far as its pods go.
 type namespacePolicy struct {
 	namespace string
+	name      string // empty until a further policy is first written
 	pods      labels.Selector
 	closing   []*types.Policy // of the user; this run has left their pods out
 	obstacle  *types.Policy   // of the user; no selector can leave its pods out
 	kept      *keptPolicy     // nil: it is written anew
-}
 
-// selects reports whether the policy applies to some pod of a workload. It takes a nil receiver.
-func (p *namespacePolicy) selects(w *workload) bool { return p != nil && w.hasPodIn(p.pods) }
+	further []*namespacePolicy // see coverLeftOut
+}
 
 // newNamespacePolicy narrows a selector until it has no pod that the user has closed.
 func (m *maker) newNamespacePolicy(namespace string, pods labels.Selector) *namespacePolicy {
@@ -34,7 +34,7 @@ func (m *maker) newNamespacePolicy(namespace string, pods labels.Selector) *name
 		members[member] = m.nsGroups.labels[member]
 	}
 
-	p := &namespacePolicy{namespace: namespace, closing: members.Closing(pods, m.coarse.existing)}
+	p := &namespacePolicy{namespace: namespace, name: pernamespace.Name, closing: members.Closing(pods, m.coarse.existing)}
 	added, obstacle := pernamespace.LeaveOut(pods, p.closing, m.podsIn(namespace))
 	p.pods, p.obstacle = pods.With(added.Requirements()...), obstacle
 	return p
@@ -79,22 +79,43 @@ func (m *maker) continuePolicy(namespace string) *namespacePolicy {
 	}
 
 	for _, k := range m.growth.find(namespace, func(k *keptPolicy) bool { return pernamespace.IsPolicy(k.before) }) {
+		continued := policy
+		if k.Name != pernamespace.Name {
+			continued = m.continueFurther(policy, k)
+		}
+
 		switch {
-		case k.Name != pernamespace.Name:
+		case continued == nil:
 		case m.opts.Layout.Grow || policy.obstacle != nil:
-			policy.kept = k
+			continued.kept = k
 		default:
 			m.growth.kept[namespace] = slices.DeleteFunc(m.growth.kept[namespace], func(other *keptPolicy) bool { return other == k })
 			continue
 		}
 
-		// The policies beside the namespace's own only allow, so any other expression may be a limit that the user has set.
+		// In the policies beside the namespace's own, any other expression may be a limit that the user has set.
 		m.takeBack(k, func(e metav1.LabelSelectorRequirement) bool {
 			return slices.ContainsFunc(removed, func(other metav1.LabelSelectorRequirement) bool { return reflect.DeepEqual(e, other) })
 		})
 		m.narrow(k)
 	}
+
+	if m.isCoarse(namespace) {
+		m.coverLeftOut(policy, pernamespace.OfPods(before))
+	}
 	return policy
+}
+
+// continueFurther adds an earlier suggestion to the further policies of a namespace. It returns nil for one that only allows.
+func (m *maker) continueFurther(policy *namespacePolicy, k *keptPolicy) *namespacePolicy {
+	if !m.isCoarsePolicy(k.Object) {
+		return nil
+	}
+
+	further := m.newNamespacePolicy(policy.namespace, pernamespace.OfPods(k.before.Subject))
+	further.name = k.Name
+	policy.further = append(policy.further, further)
+	return further
 }
 
 // narrow leaves the pods that the user has closed out of a kept policy for a namespace.
@@ -122,7 +143,7 @@ func addedTo(before, after labels.Selector) []labels.Requirement {
 
 // addNamespacePolicy takes the trusted clients that are among the rules.
 func (m *maker) addNamespacePolicy(policy *namespacePolicy, rules []rule, trusted ...trustedClient) error {
-	all := wholeNamespace(policy.namespace, pernamespace.Name)
+	all := wholeNamespace(policy.namespace, policy.name)
 	written := m.policyOfNamespace(all, policy.pods, rules)
 	if len(trusted) > 0 {
 		annotateTrust(written, trusted)
@@ -163,12 +184,20 @@ func (m *maker) addTightened(policy *namespacePolicy) error {
 	if policy == nil || policy.kept != nil {
 		return nil
 	}
-	if err := m.addNamespacePolicy(policy, []rule{nodesRule}); err != nil {
-		return err
+
+	for _, o := range m.suggestedBefore[policy.namespace] {
+		if o.Name != pernamespace.Name {
+			m.continueFurther(policy, m.keep(o))
+		}
 	}
 
-	policies := m.result.Proposal.Policies
-	policies[len(policies)-1].ComesLast = true
+	for _, p := range policy.withFurther() {
+		if err := m.addNamespacePolicy(p, []rule{nodesRule}); err != nil {
+			return err
+		}
+		policies := m.result.Proposal.Policies
+		policies[len(policies)-1].ComesLast = true
+	}
 	return nil
 }
 

@@ -188,8 +188,11 @@ func withPart(all []newPolicy, part subject, target proposal.Target) []newPolicy
 // policyFor returns a new policy with just the flows of a subject, which isolates no further pod.
 func (m *maker) policyFor(s subject, target proposal.Target) any {
 	policy := m.policyOfRules(s, target.IsNetworkPolicy)
-	if plain, isPlain := policy.(*networkingv1.NetworkPolicy); isPlain {
-		m.supplement(plain, target)
+	switch p := policy.(type) {
+	case *networkingv1.NetworkPolicy:
+		m.supplement(p, target)
+	case *api.CiliumNetworkPolicy:
+		p.Spec.IngressDeny = m.denyOutside(s)
 	}
 	return policy
 }

@@ -300,7 +300,7 @@ func (m *maker) policiesOfNamespace(namespace string) error {
 	var subjects []*subject
 	for _, w := range m.byNamespace[namespace] {
 		s := &subject{group: w.group, workload: w, judged: m.judged[w.id]}
-		if tightened.selects(w) {
+		if tightened != nil && w.hasPodIn(tightened.pods) {
 			s.judged = map[types.Direction]bool{types.Ingress: true, types.Egress: s.judged[types.Egress]}
 		}
 		if m.deniesByDefault(namespace) {

@@ -2,6 +2,7 @@ package suggest
 
 import (
 	"slices"
+	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -34,7 +35,7 @@ func (m *maker) takeBack(k *keptPolicy, mayGo func(metav1.LabelSelectorRequireme
 
 		// An expression about namespaces is the user's own.
 		pods := pernamespace.OfPods(translated.Subject)
-		isAboutPods := pods.Key() != pernamespace.OfPods(k.before.Subject).Key()
+		isAboutPods := pods.Key() != pernamespace.OfPods(k.before.Subject).Key() && !strings.HasSuffix(expression.Key, labels.KeyPodNamespace)
 		if isAboutPods && len(m.newNamespacePolicy(k.Namespace, pods).closing) == len(current.closing) {
 			policy.Spec.EndpointSelector = wider.Spec.EndpointSelector
 			k.before.Subject = translated.Subject

@@ -113,7 +113,7 @@ func (m *maker) rememberTrust() {
 		i := m.earlierNamespacePolicy(namespace)
 
 		// Only a coarse policy has lost the cluster's annotation on its way into the directory; see updateKeptTrust.
-		if i < 0 || !m.isInDirectory(earlier[i]) || !pernamespace.IsCoarse(m.keep(earlier[i]).before) {
+		if i < 0 || !m.isInDirectory(earlier[i]) || !m.isCoarsePolicy(earlier[i]) {
 			continue
 		}
 		for _, c := range listedIn(earlier[i]) {
@@ -217,8 +217,7 @@ func (m *maker) positionOfTrust(policy k8s.Object, c trustedClient) int {
 // lacks, because a later run would take a revoked client from their files again.
 func (m *maker) updateKeptTrust() {
 	for _, namespace := range slices.Sorted(maps.Keys(m.suggestedBefore)) {
-		isOwnPolicy := func(k *keptPolicy) bool { return k.Name == pernamespace.Name && pernamespace.IsCoarse(k.before) }
-		for _, k := range m.growth.find(namespace, isOwnPolicy) {
+		for _, k := range m.growth.find(namespace, func(k *keptPolicy) bool { return m.isCoarsePolicy(k.Object) }) {
 			if m.covers(namespace) {
 				m.updateTrustOf(k)
 			}

@@ -135,8 +135,44 @@ func podRequirements(s labels.Selector) []labels.Requirement {
 	return slices.DeleteFunc(s.Requirements(), func(r labels.Requirement) bool { return !isOfPod(r) })
 }
 
-// OfPods returns what a selector asks of the pods in its namespace.
-func OfPods(s labels.Selector) labels.Selector { return labels.NewSelector(podRequirements(s)...) }
+// OfPods returns what a selector asks of the pods in its namespace or group, including the members that it leaves out.
+func OfPods(s labels.Selector) labels.Selector {
+	return labels.NewSelector(slices.DeleteFunc(s.Requirements(), func(r labels.Requirement) bool {
+		return !isOfPod(r) && (r.Key != labels.KeyPodNamespace || r.Operator != labels.NotIn)
+	})...)
+}
+
+// Remainder returns a selector for a pod that s leaves out. It has no pod of s, and none of the closing policies.
+// It fails if one of those selects the pod, or if s leaves out the pod's namespace.
+func Remainder(s labels.Selector, pod labels.LabelArray, closing []*types.Policy) (rest labels.Selector, ok bool) {
+	ofNamespace := slices.DeleteFunc(s.Requirements(), isOfPod)
+	rest = labels.NewSelector(ofNamespace...)
+	if !rest.Matches(pod) {
+		return rest, false
+	}
+
+	avoided := []labels.Selector{s}
+	for _, p := range closing {
+		avoided = append(avoided, p.Subject)
+	}
+
+	for _, other := range avoided {
+		if !clauses.MayOverlap(rest, other) {
+			continue
+		}
+
+		// The pods of a group may differ only in their namespace.
+		candidates := append(podRequirements(other), slices.DeleteFunc(other.Requirements(), func(r labels.Requirement) bool {
+			return r.Key != labels.KeyPodNamespace || r.Operator != labels.In
+		})...)
+		i := slices.IndexFunc(candidates, func(r labels.Requirement) bool { return !labels.NewSelector(r).Matches(pod) })
+		if i < 0 {
+			return rest, false
+		}
+		rest = rest.With(negated(candidates[i]))
+	}
+	return rest, true
+}
 
 // LeaveOut returns the requirements that keep a selector away from all pods of the closing policies. It chooses those
 // that lose the fewest of the other known pods. If a policy selects whole namespaces, it returns only that, as the obstacle.
@@ -194,7 +230,7 @@ func negated(r labels.Requirement) labels.Requirement {
 
 // Expressions returns OfPods as a policy has it.
 func Expressions(s labels.Selector) (written []metav1.LabelSelectorRequirement) {
-	for _, r := range podRequirements(s) {
+	for _, r := range OfPods(s).Requirements() {
 		written = append(written, clauses.Expression(r))
 	}
 	return written

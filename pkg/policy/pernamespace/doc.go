@@ -10,8 +10,8 @@
 // coarse while its policy has the rule for its own pods. Tightening removes all rules but that for the nodes.
 //
 // Allow rules add up, so the policy would open every pod that a policy of the user isolates. Its selector therefore
-// negates one requirement of each such policy. That holds for later pods too, but may leave out some others. A later
-// run removes the negation once no such policy needs it.
+// negates one requirement of each such policy. That holds for later pods too, but may leave out some others. The known
+// ones among those get a further policy of the same kind. A later run removes the negation once no such policy needs it.
 //
 // offline/suggest writes the policies, and offline/denials adds to them. offline/lint and offline/staged report a
 // policy that has come to widen one of the user's, and a rule of the user that undoes a tightening.
