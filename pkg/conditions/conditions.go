@@ -76,6 +76,7 @@ type Conditions struct {
 	StateDirs []string // in which damaged state is set aside
 
 	KubeletPods  iter.Seq[*workload.Pod] // the Pod objects of this node; nil without a kubelet
+	HasOldPods   func() bool             // the API server is away, so a pod that has ended still seems to run; nil: never
 	Pools        []netip.Prefix          // of this node
 	Exhausted    func() []netip.Prefix   // the pools without a free address
 	AuditIsMeant bool                    // an audited endpoint gets no warning
@@ -153,11 +154,7 @@ func (c *Conditions) look(walk bool) {
 	if c.Exhausted != nil {
 		w.Replace(codePoolFull, exhaustedPools(c.Exhausted(), rows, c.KubeletPods)...)
 	}
-	if c.KubeletPods != nil {
-		var warnings []health.Warning
-		warnings, c.unmanaged = unmanaged(c.KubeletPods, rows, c.unmanaged, time.Now())
-		w.Replace(codeUnmanaged, warnings...)
-	}
+	c.warnOfUnmanaged(rows, time.Now())
 	w.Replace(codePortNames, portWarnings(c.unknownPorts(rows), c.SourceDir)...)
 	w.Replace(codeParsers, c.ports.conflicts...)
 	_, policies := c.Policies.Policies()

@@ -15,6 +15,18 @@ import (
 // kubeletPatience is how long a kubelet may take to report that a pod has ended.
 const kubeletPatience = 15 * time.Second
 
+// warnOfUnmanaged renews these warnings, unless the Pod objects may be out of date.
+func (c *Conditions) warnOfUnmanaged(rows []*endpoint.Row, now time.Time) {
+	if c.KubeletPods == nil || (c.HasOldPods != nil && c.HasOldPods()) {
+		c.unmanaged = nil
+		return
+	}
+
+	var warnings []health.Warning
+	warnings, c.unmanaged = unmanaged(c.KubeletPods, rows, c.unmanaged, now)
+	c.Warnings.Replace(codeUnmanaged, warnings...)
+}
+
 // unmanaged warns of running pods that have had no endpoint for kubeletPatience. It takes and returns the times since
 // which pods have had none.
 func unmanaged(pods iter.Seq[*workload.Pod], rows []*endpoint.Row, before map[endpoint.Pod]time.Time, now time.Time) (out []health.Warning, after map[endpoint.Pod]time.Time) {

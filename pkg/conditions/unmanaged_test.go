@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/pkg/endpoint"
+	"github.com/weirnet/weir/pkg/health"
 	"github.com/weirnet/weir/pkg/workload"
 )
 
@@ -31,4 +32,21 @@ func TestARunningPodWithoutAnEndpointIsNamedAfterAWhile(t *testing.T) {
 	warnings, since = unmanaged(slices.Values(pods[1:]), rows, since, begin.Add(time.Hour))
 	require.Empty(t, warnings)
 	require.Empty(t, since)
+}
+
+func TestAPodThatEndsWhileTheAPIServerIsAwayIsNotUnmanaged(t *testing.T) {
+	pods := []*workload.Pod{{Namespace: "x", Name: "ended", Phase: "Running", IPs: []netip.Addr{netip.MustParseAddr("10.0.0.1")}}}
+	isAway := false
+	c := Conditions{Warnings: health.New(), KubeletPods: slices.Values(pods), HasOldPods: func() bool { return isAway }}
+	begin := time.Unix(1, 0)
+	c.warnOfUnmanaged(nil, begin)
+
+	isAway = true
+	c.warnOfUnmanaged(nil, begin.Add(kubeletPatience))
+	isAway = false
+	c.warnOfUnmanaged(nil, begin.Add(2*kubeletPatience))
+	require.Empty(t, c.Warnings.List())
+
+	c.warnOfUnmanaged(nil, begin.Add(3*kubeletPatience))
+	require.Len(t, c.Warnings.List(), 1)
 }

@@ -53,11 +53,11 @@ func (a Access) Config() (cfg *rest.Config, err error) {
 			return nil, fmt.Errorf("kubeconfig: %w; check it with: kubectl --kubeconfig %s get nodes", err, a.Kubeconfig)
 		}
 	}
+	cfg.Dial = a.Dial
 	cfg.Wrap(new(Pauses).Wrap)
 	if err := ConfigureFailover(cfg, a.Server); err != nil {
 		return nil, err
 	}
-	cfg.Dial = a.Dial
 	return cfg, nil
 }
 

@@ -45,8 +45,10 @@ type choice struct {
 // IsServerList reports whether the value of the setting names several servers.
 func IsServerList(setting string) bool { return strings.Contains(setting, ",") }
 
-// ConfigureFailover makes a client use the URLs of the setting, which commas separate. An empty one changes nothing.
+// ConfigureFailover makes a client leave a dead server, and use the URLs of the setting, which commas separate.
+// With an empty setting it keeps its address, behind which there may be several servers too.
 func ConfigureFailover(config *rest.Config, setting string) error {
+	config.Dial = noticingDeadServers(config.Dial)
 	if !IsServerList(setting) {
 		config.Host = cmp.Or(setting, config.Host)
 		return nil

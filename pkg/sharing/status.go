@@ -71,7 +71,7 @@ func (s *Sharing) warn() {
 		Text: fmt.Sprintf("%s has not answered for %s (%v): traffic goes on, but pods of other nodes may be out of date, and %s",
 			now.Name, time.Since(now.Since).Round(time.Second), now.Problem, newPods)})
 	set(!away && failure != nil, health.Warning{Code: codeWrites, Breaks: health.BreaksPods, Next: adviceFor(failure),
-		Text: fmt.Sprintf("%s refuses the writes of this node, so other nodes may not know %s: %v", now.Name, spell.Count(now.Unpublished, "pod"), failure)})
+		Text: fmt.Sprintf("%s does not take the writes of this node, so other nodes may not know %s: %v", now.Name, spell.Count(now.Unpublished, "pod"), failure)})
 	set(!lostAt.IsZero() || recent, health.Warning{Code: codeLost, Next: "wait 30 seconds; the agent's log has the cause",
 		Text: now.Name + " has lost entries, and the nodes write them again; the former ones stay in force meanwhile"})
 	set(misplaced+now.Damaged > 0, health.Warning{Code: codeIgnored, Breaks: health.BreaksPods, Next: "compare the nodes' pools with weir node list, and the versions of their agents",
@@ -88,7 +88,7 @@ func adviceFor(failure error) string {
 	case errors.Is(failure, store.ErrFull):
 		return "check that weir-operator collects unused identities; weir identity list shows labels with many values"
 	}
-	return "check the store's free space, and the rights of this node"
+	return "check that the store answers and has free space, and the rights of this node"
 }
 
 // misplaced counts the entries that are ignored because of their addresses, and names the first. It leaves

@@ -35,6 +35,7 @@ import (
 	"github.com/weirnet/weir/pkg/identity/cache"
 	"github.com/weirnet/weir/pkg/ipam"
 	"github.com/weirnet/weir/pkg/ipcache"
+	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/mesh"
 	"github.com/weirnet/weir/pkg/node"
 	"github.com/weirnet/weir/pkg/node/cluster"
@@ -235,6 +236,7 @@ type looked struct {
 	Clients   *service.Clients
 	Cluster   *cluster.Cluster
 	Host      *hostpolicy.Enforcer
+	Mirror    *k8s.Mirror // nil without an API server
 }
 
 func (c Config) sharedServices(m looked) (out []loadbalancer.Service) {
@@ -254,6 +256,10 @@ func (m looked) hostPolicy() *policy.SelectorPolicy {
 }
 
 func (c Config) newConditions(m looked) *conditions.Conditions {
+	var hasOldPods func() bool
+	if m.Mirror != nil {
+		hasOldPods = m.Mirror.IsAway
+	}
 	var pods iter.Seq[*workload.Pod]
 	if c.Kubernetes && !c.Chained.On { // adoption has its own warning
 		pods = podsOn(m.Tables, c.NodeName)
@@ -270,7 +276,7 @@ func (c Config) newConditions(m looked) *conditions.Conditions {
 		Log: m.Log, Warnings: m.Warnings, Mode: c.Mode, Endpoints: m.Endpoints, Policies: m.Policies, Addresses: m.Addresses, Maps: m.Maps,
 		SourceDir: c.SourceDir, StateDirs: dirs, KubeletPods: pods, Pools: pools, Exhausted: m.Leases.Exhausted, AuditIsMeant: c.Chained.On,
 		SharedServices: func() []loadbalancer.Service { return c.sharedServices(m) }, HostPolicy: m.hostPolicy, KubeProxy: c.besideKubeProxy(),
-		KnowsClients: m.Clients.Known,
+		KnowsClients: m.Clients.Known, HasOldPods: hasOldPods,
 	}
 }
 

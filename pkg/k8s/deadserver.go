@@ -1,0 +1,39 @@
+package k8s
+
+import (
+	"context"
+	"errors"
+	"net"
+	"time"
+)
+
+// A connection ends if the server's kernel acknowledges nothing for deadAfter. The pings of HTTP/2 take 45 seconds,
+// and must stay that slow, because an overloaded server is late with them too.
+const (
+	deadAfter  = 10 * time.Second
+	probeAfter = deadAfter / 2 // of silence
+)
+
+type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
+
+// noticingDeadServers returns a dialer whose connections end soon after their server has lost its power or its link.
+// dial may be nil.
+func noticingDeadServers(dial dialFunc) dialFunc {
+	if dial == nil {
+		dial = (&net.Dialer{Timeout: deadAfter}).DialContext
+	}
+
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dial(ctx, network, address)
+		tcp, isTCP := conn.(*net.TCPConn)
+		if !isTCP {
+			return conn, err
+		}
+
+		keepAlive := net.KeepAliveConfig{Enable: true, Idle: probeAfter, Interval: probeAfter / 5, Count: 5}
+		if err := errors.Join(tcp.SetKeepAliveConfig(keepAlive), limitRetransmission(tcp)); err != nil {
+			return nil, errors.Join(err, tcp.Close())
+		}
+		return tcp, nil
+	}
+}
