@@ -116,6 +116,9 @@ func denialLine(d recording.OpenDenial, now time.Time) string {
 	} else if d.BySwitch {
 		line += ", passed only by the emergency switch"
 	}
+	if d.Forwarded {
+		line += " (forwarded by a node, so the client may also be a pod or a node)"
+	}
 	if d.Unreviewed {
 		line += " (not judged again, so it may be allowed by now)"
 	}

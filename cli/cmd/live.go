@@ -34,6 +34,8 @@ type liveCluster struct {
 	live           bool
 	agentNamespace string
 	command        *cobra.Command
+
+	asked kubeclient.Installation // by the last call of statuses
 }
 
 // flags adds the flags for reading objects.

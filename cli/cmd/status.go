@@ -55,6 +55,11 @@ func (a *app) status() *cobra.Command {
 				return err
 			}
 
+			if pods := live.asked; len(pods.Agents) > 0 && !pods.Operator.Ready {
+				a.stderr().warn("no weir-operator is ready, so new nodes and the status of policies wait; see kubectl -n " +
+					pods.Namespace + " describe deployment weir-operator")
+			}
+
 			engine, unread := live.cluster().Engine(c.Context()) // only the API server knows it
 			noteEngineBesideSwitch(engine, nodes)
 			if unread != nil && slices.ContainsFunc(nodes, mayBeChained) {

@@ -75,6 +75,7 @@ func (l *liveCluster) statuses(ctx context.Context) ([]kubeclient.NodeStatus, er
 		return nil, err
 	}
 
+	l.asked = pods
 	asked, unlisted := l.nodesToAsk(ctx, kube, pods)
 	if len(asked) == 0 {
 		return nil, cmp.Or(err, unlisted)

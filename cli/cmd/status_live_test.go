@@ -94,4 +94,5 @@ func TestTheStatusTellsWhyANodeGivesNoAnswer(t *testing.T) {
 	assert.Contains(t, text, "weir-dead: no answer, and the node's kubelet has stopped reporting")
 	assert.Contains(t, text, "nodes that cannot run an agent: serverless")
 	assert.NotContains(t, text, "== serverless")
+	assert.Contains(t, text, "no weir-operator is ready")
 }

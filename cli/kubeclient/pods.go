@@ -24,7 +24,7 @@ const (
 	nodesPath      = "/api/v1/nodes"
 )
 
-// Pod is the pod of an agent or a relay.
+// Pod is the pod of an agent, a relay or an operator.
 type Pod struct {
 	Namespace, Name string
 	Ready           bool
@@ -35,6 +35,7 @@ type Installation struct {
 	Namespace string
 	Agents    map[string]Pod // by node
 	Relay     Pod            // not Ready if there is none that a port-forward can use
+	Operator  Pod            // not Ready if none is
 }
 
 // Agent returns the pod of a node's agent.
@@ -85,7 +86,7 @@ func (c *Client) installations(ctx context.Context, namespace string) ([]Install
 	}
 
 	var found []Installation
-	err := list(ctx, c, path, nameLabel+" in (weir,weir-relay)", func(p corev1.Pod) {
+	err := list(ctx, c, path, nameLabel+" in (weir,weir-relay,weir-operator)", func(p corev1.Pod) {
 		i := slices.IndexFunc(found, func(in Installation) bool { return in.Namespace == p.Namespace })
 		if i < 0 {
 			i = len(found)
@@ -134,6 +135,10 @@ func (in *Installation) add(p corev1.Pod) {
 	case p.Labels[nameLabel] == "weir-relay":
 		if pod.Ready && !slices.ContainsFunc(p.Spec.Containers, needsClientCertificate) {
 			in.Relay = pod
+		}
+	case p.Labels[nameLabel] == "weir-operator":
+		if pod.Ready {
+			in.Operator = pod
 		}
 	case p.Spec.HostNetwork && p.Spec.NodeName != "" && !in.Agents[p.Spec.NodeName].Ready: // ordinary users may not use the host's network
 		in.Agents[p.Spec.NodeName] = pod

@@ -97,5 +97,5 @@ func TestARelayDoesNotHideTheEndOfADeadNode(t *testing.T) {
 	answer := &history.Record{Until: day(20), Nodes: []history.Coverage{relayed}}
 
 	DepartedReader{s}.Complete(t.Context(), answer, "")
-	assert.Equal(t, []string{"node dead: it left by 2026-05-04 00:02 UTC, and its record ends at 2026-05-04 00:00 UTC"}, answer.Summary("").Gaps)
+	assert.Equal(t, []string{"node dead: its agent was gone by 2026-05-04 00:02 UTC, and its record ends at 2026-05-04 00:00 UTC"}, answer.Summary("").Gaps)
 }

@@ -22,6 +22,8 @@ type OpenDenial struct {
 	Engine  string    `json:"engine,omitempty"`  // the other plugin that blocks it
 	// BySwitch says that its last attempt has passed, but only by the emergency switch.
 	BySwitch bool `json:"bySwitch,omitempty"`
+	// Forwarded says that a node has hidden its client, which counts as world although it may be a pod or a node.
+	Forwarded bool `json:"forwarded,omitempty"`
 	// Unreviewed says that no agent has judged it again, so it may be allowed by now.
 	Unreviewed bool `json:"unreviewed,omitempty"`
 
@@ -152,6 +154,7 @@ func openDenialOf(rows []*history.Row, source string) OpenDenial {
 		source:     source,
 		Unreviewed: !slices.ContainsFunc(rows, func(r *history.Row) bool { return r.Review != "" }),
 		BySwitch:   newest.BySwitch(),
+		Forwarded:  newest.From.Forwarded,
 		newest:     newest,
 	}
 	d.From, d.To = newest.Names()

@@ -30,7 +30,7 @@ func (m *Manager) warn(failure error) {
 	default:
 		m.cfg.Warnings.Set(health.Warning{Code: CodeProxy, Breaks: health.BreaksPods,
 			Text: fmt.Sprintf("connections under HTTP and DNS rules may be refused: %v", failure),
-			Next: "read the proxy's log; the agent tries again by itself"})
+			Next: "read the proxy's log; if it runs but does not answer, end its process or delete its pod"})
 	}
 }
 

@@ -150,7 +150,7 @@ func (f *keptFleet) nodesDepart(t *testing.T) {
 	answersAreWhole := func() {
 		assert.Equal(t, before, f.run(t, 0, suggestion))
 		f.run(t, 2, wholeHistory)
-		gaps := f.run(t, 0, showHistory, "gap: node dead: it left by .* its record ends at", "gap: node brief: it left by .* is lost")
+		gaps := f.run(t, 0, showHistory, "gap: node dead: its agent was gone by .* its record ends at", "gap: node brief: its agent was gone by .* is lost")
 		assert.NotContains(t, gaps, "node drained")
 	}
 	answersAreWhole()

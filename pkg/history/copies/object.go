@@ -81,9 +81,9 @@ func (o *Object) AsDeparted(left time.Time) (*history.Record, error) {
 
 	switch {
 	case err != nil:
-		node.Problem = fmt.Sprintf("it left by %s, and its record is lost: %v", FormatTime(left), err)
+		node.Problem = fmt.Sprintf("its agent was gone by %s, and its record is lost: %v", FormatTime(left), err)
 	case len(node.Watched) == 0:
-		node.Problem = fmt.Sprintf("it left by %s, and its record is lost, because it had written no copy", FormatTime(left))
+		node.Problem = fmt.Sprintf("its agent was gone by %s, and its record is lost, because it had written no copy", FormatTime(left))
 	case !o.Copy.Drained || left.Sub(record.Until) > drainedFor:
 		node.Problem = CutShort(left, record.Until)
 	}
@@ -94,7 +94,7 @@ func (o *Object) AsDeparted(left time.Time) (*history.Record, error) {
 
 // CutShort is the problem of a node that may have run pods after the end of its record.
 func CutShort(left, end time.Time) string {
-	return fmt.Sprintf("it left by %s, and its record ends at %s", FormatTime(left), FormatTime(end))
+	return fmt.Sprintf("its agent was gone by %s, and its record ends at %s", FormatTime(left), FormatTime(end))
 }
 
 // Loss stands for departed nodes whose names are not known. It is a gap of all answers that reach back before a time.

@@ -20,8 +20,9 @@ import (
 
 const (
 	code      = "node-probe"
-	nodesEach = 50              // round
-	timeout   = 3 * time.Second // of a probe
+	nodesEach = 50               // round
+	timeout   = 3 * time.Second  // of a probe
+	recheck   = 10 * time.Second // the longest pause between rounds while a warning stands
 )
 
 // ProbePath says which of a node's addresses is asked.
@@ -112,7 +113,7 @@ func (p *Prober) Run(ctx context.Context) {
 		defer pinger.Close()
 		pingers[pool.Addr().Is4()] = pinger
 	}
-	for wait.Sleep(ctx, p.Every) {
+	for pause := p.Every; wait.Sleep(ctx, pause); {
 		chosen := p.choose()
 		var probing sync.WaitGroup
 		for _, probes := range chosen {
@@ -124,7 +125,13 @@ func (p *Prober) Run(ctx context.Context) {
 			p.mu.Lock()
 			maps.Copy(p.results, chosen)
 			p.mu.Unlock()
-			p.Warnings.Replace(code, warnings(p.Probes())...)
+
+			standing := warnings(p.Probes())
+			p.Warnings.Replace(code, standing...)
+			pause = p.Every
+			if len(standing) > 0 {
+				pause = min(pause, recheck)
+			}
 		}
 	}
 }
