@@ -29,6 +29,9 @@ func routes(t *testing.T, b *box.Box) (all []string) {
 	peers, err := tunnelsOf(b)
 	require.NoError(t, err)
 	for _, route := range regexp.MustCompile(`(\S+) via (\S+)( dev weir_vxlan)?`).FindAllStringSubmatch(box.Sh(t, b.Node(), "ip route show proto 87; ip -6 route show proto 87"), -1) {
+		if isAddressOfForwardedClients(b, route[1]) {
+			continue
+		}
 		if p, _ := netip.ParsePrefix(route[1]); route[3] != "" {
 			route[2] = map[bool]netip.Addr{true: peers[p].IPv4, false: peers[p].IPv6}[p.Addr().Is4()].String()
 			delete(peers, p)
@@ -41,6 +44,13 @@ func routes(t *testing.T, b *box.Box) (all []string) {
 		}
 	}
 	return slices.Sorted(slices.Values(all))
+}
+
+// isAddressOfForwardedClients reports whether an address is the one that a node routes only so that Linux sends it ICMP errors.
+func isAddressOfForwardedClients(b *box.Box, addr string) bool {
+	return slices.ContainsFunc(lab.NodeSpecs(4), func(n lab.NodeSpec) bool {
+		return n.Name == b.Record.NodeName && n.Pools[1].Addr().String() == addr
+	})
 }
 
 func tunnelsOf(n *box.Box) (map[netip.Prefix]nodemap.Peer, error) {
