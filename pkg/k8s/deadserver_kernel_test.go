@@ -19,7 +19,7 @@ func TestIdleAndBusyConnectionsToADeadServerEnd(t *testing.T) {
 	testutils.Kernel(t)
 	server, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	defer server.Close()
+	t.Cleanup(func() { _ = server.Close() })
 
 	var config rest.Config
 	require.NoError(t, ConfigureFailover(&config, ""))
@@ -27,7 +27,7 @@ func TestIdleAndBusyConnectionsToADeadServerEnd(t *testing.T) {
 	for i := range conns {
 		conns[i], err = config.Dial(t.Context(), "tcp", server.Addr().String())
 		require.NoError(t, err)
-		defer conns[i].Close()
+		t.Cleanup(func() { _ = conns[i].Close() })
 	}
 
 	loopback, err := netlink.LinkByName("lo")
