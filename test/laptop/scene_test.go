@@ -79,6 +79,7 @@ func (s *scene) connectLaptop(t *testing.T) {
 		s.addPod(t, "weir-"+node, "weir", node)
 		s.kubelet.Sockets.Store("weir-"+node, b.Socket())
 	}
+	s.addPod(t, "operator", "weir-operator", "n1")
 	s.installPrograms(t)
 }
 
