@@ -21,9 +21,12 @@ var costlyTests = []string{
 	"TestOutsideTraffic",                                    // test/services
 	"TestChangesOfModeBreakNoAllowedConnectionBetweenNodes", // test/twin
 	"TestRareCombinationsWorkBesideKubeProxy",               // test/twin
+	"TestNoApplicationCanTellTheProxyFromPlainLinux",        // test/twin
 	"TestExplanationsAgreeWithPacketsOnOneNode",             // test/twin
 
-	// Those of test/faults need a second build of the agent.
+	// These need a second build of the agent. Those without a comment are in test/faults.
+	"TestANodeEnforcesWhatTheAPIServerSaysNow",                           // test/apisource/partial
+	"TestListsChangeUnderTrafficWhileTheIPCacheIsLateAndAgentsAreKilled", // test/cluster
 	"TestReleaseBinariesHaveNoFaultPoints",
 	"TestKillAtEachPointLeavesTheStateEqual",
 	"TestModelEqualsTablesAndKernel",
