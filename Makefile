@@ -191,7 +191,7 @@ soak-node: deps build # the long tests of one node: hundreds of restarts and of 
 soak-cluster: deps build kube # the long tests of several nodes and clusters (root)
 	@test/kube/programs.sh edge
 	@$(LONG_TESTS) ./operator ./test/{apisource/...,cluster,egress,encryption,formats,mesh,scale,services}
-	@$(LONG_TESTS) -run "RareCombinations|ChangesOfMode" ./test/twin
+	@$(LONG_TESTS) -run "RareCombinations|ChangesOfMode|TheUsualRules" ./test/twin
 
 soak-packages: deps build # the long tests of single packages, and their properties with new seeds (root)
 	@$(LONG_TESTS) $$($(GO) list ./pkg/... | grep -v /pkg/proxy) ./bpf ./cli/{mesh,ui} ./daemon/preflight ./install ./offline/... ./operator/mesh/importer

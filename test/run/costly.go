@@ -4,6 +4,9 @@ package main
 var costlyTests = []string{
 	"TestBothSpellingsUpgradeEachReleaseWithReusedValues",                // install
 	"TestTheAPIServerAcceptsLowLimitsWithTheReusedDefaultsOfEachRelease", // install
+	"TestTheChartOnAControlPlane",                                        // install
+	"TestOwnKindsOnARealAPIServer",                                       // operator
+	"TestEtcdUnderTraffic",                                               // test/cluster
 	"TestLongListsSurviveAnUpgradeAndTheWayBack",                         // test/cluster
 	"TestChangesApplyBesideSilentWatches",                                // test/apisource
 	"TestSampledCasesAcrossNodes",                                        // test/cluster
@@ -11,18 +14,22 @@ var costlyTests = []string{
 	"TestTheShopWithEachStore",                                           // test/cluster
 	"TestTheStoreChangesUnderTraffic",                                    // test/cluster
 	"TestJSONFieldsOfTheFirstReleaseStandBesideTheNewOnes",               // test/compat
-	"TestMutations", // test/differential
-	"TestTheMapOfLargeClustersAndAFolderInChromium",         // test/hubble
-	"TestB52ChurnOfTwoNodesLeavesNothing",                   // test/node
-	"TestLowestCasesByLivePackets",                          // test/node
-	"TestSampledCasesByLivePackets",                         // test/node
-	"TestTheShopRunsFromThePackages",                        // test/ops
-	"TestFloodsBreakNoIdleConnectionOfOthers",               // test/services
-	"TestOutsideTraffic",                                    // test/services
-	"TestChangesOfModeBreakNoAllowedConnectionBetweenNodes", // test/twin
-	"TestRareCombinationsWorkBesideKubeProxy",               // test/twin
-	"TestNoApplicationCanTellTheProxyFromPlainLinux",        // test/twin
-	"TestExplanationsAgreeWithPacketsOnOneNode",             // test/twin
+	"TestMutations",                                                      // test/differential
+	"TestTheMapOfLargeClustersAndAFolderInChromium",                      // test/hubble
+	"TestThePageShowsWhatThePacketsGetOnTwoNodes",                        // test/hubble
+	"TestADenialIsOpenWhileTheNextCallWouldFail",                         // test/laptop
+	"TestTheReadmeHoldsBesideASecondEngine",                              // test/laptop
+	"TestB52ChurnOfTwoNodesLeavesNothing",                                // test/node
+	"TestLowestCasesByLivePackets",                                       // test/node
+	"TestSampledCasesByLivePackets",                                      // test/node
+	"TestTheShopRunsFromThePackages",                                     // test/ops
+	"TestFloodsBreakNoIdleConnectionOfOthers",                            // test/services
+	"TestOutsideTraffic",                                                 // test/services
+	"TestChangesOfModeBreakNoAllowedConnectionBetweenNodes",              // test/twin
+	"TestTheUsualRulesWorkOnTheUsualClusters",                            // test/twin
+	"TestRareCombinationsWorkBesideKubeProxy",                            // test/twin
+	"TestNoApplicationCanTellTheProxyFromPlainLinux",                     // test/twin
+	"TestExplanationsAgreeWithPacketsOnOneNode",                          // test/twin
 
 	// These need a second build of the agent. Those without a comment are in test/faults.
 	"TestANodeEnforcesWhatTheAPIServerSaysNow",                           // test/apisource/partial
