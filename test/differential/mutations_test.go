@@ -74,7 +74,7 @@ var mutations = []mutation{
 	},
 	{
 		"deny-reason", "bpf/lib/policy.h",
-		"== POLICY_CLASS_DEFAULT ? DROP_POLICY : DROP_POLICY_DENY", "!= POLICY_CLASS_DEFAULT ? DROP_POLICY : DROP_POLICY_DENY",
+		"LB_NO_RULE ? DROP_POLICY : DROP_POLICY_DENY", "LB_NO_RULE ? DROP_POLICY_DENY : DROP_POLICY",
 		"an explicit deny is told as a default deny",
 	},
 	{
