@@ -45,7 +45,7 @@ func TestTheProgramsStoreAllThatTheLastReleaseStoredForACluster(t *testing.T) {
 
 	operator := s.startKeeper(bin)
 	s.giveAgentsTheirPods(weir)
-	s.callThroughBalancer(weir)
+	s.callAddressesOfServices(weir)
 	s.reviewDenial(weir)
 	s.suggestForGroup(weir)
 	s.learn(weir)
@@ -101,15 +101,18 @@ func (s *scene) giveAgentsTheirPods(weir string) {
 	}
 }
 
-// callThroughBalancer uses an address that only the rule for the backends of its Service allows.
-func (s *scene) callThroughBalancer(weir string) {
+// callAddressesOfServices uses a load balancer, and a DNS cache that only the rule for the name servers allows.
+func (s *scene) callAddressesOfServices(weir string) {
+	s.run("", "sh", "-ec", "ip link add nodelocaldns up type bridge; ip address add 169.254.20.10 dev nodelocaldns")
+
 	// A single call may come before the restarted agent names and exports its flows.
 	callAndRead := func() []byte {
 		s.call(weir, "shop/job", "192.0.2.80")
+		s.run("", "sh", "-c", `! "$0" lab --dir "$1" exec shop/job -- curl -s --noproxy '*' --max-time 1 169.254.20.10:53`, weir, s.lab.Dir())
 		text, _ := os.ReadFile(filepath.Join(s.node.Dir(), "flows.jsonl"))
 		return text
 	}
-	s.files["flows.jsonl"] = s.await("the export of flows", callAndRead, `"service":"shop/web"`)
+	s.files["flows.jsonl"] = s.await("the export of flows", callAndRead, `"ip":"192.0.2.80"`, "for the backends of Service kube-system/kube-dns")
 	s.files["run/state/rules.json"] = s.awaitFile(filepath.Join(s.node.Dir(), "run/state/rules.json"), `"standIns"`)
 }
 

@@ -16,4 +16,6 @@ metadata: {name: job, namespace: shop}
 spec:
   podSelector: {matchLabels: {app: job}}
   policyTypes: [Egress]
-  egress: [{to: [{podSelector: {matchLabels: {app: web}}}]}]
+  egress:
+  - to: [{podSelector: {matchLabels: {app: web}}}, {ipBlock: {cidr: 192.0.2.80/32}}]
+  - to: [{namespaceSelector: {}, podSelector: {matchLabels: {k8s-app: kube-dns}}}]
