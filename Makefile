@@ -174,7 +174,7 @@ race: deps build # the tests of PACKAGES (default: all) with the race detector; 
 
 SOAK_PARTS := soak-node soak-cluster soak-packages soak-builds soak-l7 soak-modes soak-why twin test-kube test-newest day
 SOAK_PARTS += conformance conformance-mcs test-chained test-encryption test-mesh test-edge test-egress test-ui test-metallb
-SOAK_PARTS += kernels machines neighbours test-publish fresh
+SOAK_PARTS += unit-race kernels machines neighbours test-publish fresh
 LONG_TESTS = WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -tags soak -skip "^Test(MetalLB|Edge)" -count=1 -p 1 -timeout 4h
 
 soak: ## the long tests, for many hours; SOAK_PARTS chooses some (root)

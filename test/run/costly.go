@@ -4,7 +4,6 @@ package main
 var costlyTests = []string{
 	"TestBothSpellingsUpgradeEachReleaseWithReusedValues",                // install
 	"TestTheAPIServerAcceptsLowLimitsWithTheReusedDefaultsOfEachRelease", // install
-	"TestTheChartOnAControlPlane",                                        // install
 	"TestOwnKindsOnARealAPIServer",                                       // operator
 	"TestEtcdUnderTraffic",                                               // test/cluster
 	"TestLongListsSurviveAnUpgradeAndTheWayBack",                         // test/cluster

@@ -150,7 +150,8 @@ func parseSelection(t *testing.T, args []string) selection {
 	run := flags.String("run", "", "")
 	skip := flags.String("skip", "^$", "")
 	flags.Bool("v", false, "")
-	for _, ignored := range []string{"count", "p", "parallel", "timeout", "toolexec"} {
+	flags.Bool("race", false, "")
+	for _, ignored := range []string{"count", "p", "parallel", "timeout", "toolexec", "vet"} {
 		flags.String(ignored, "", "")
 	}
 	require.NoError(t, flags.Parse(args))
