@@ -89,13 +89,13 @@ func (s *scene) giveAgentsTheirPods(weir string) {
 	s.kubectl("", "-n", "kube-system", "create", "serviceaccount", "weir")
 	require.NoError(s.t, os.Remove(filepath.Join(s.lab.Record.SourceDir, "weir-lab-nodes.yaml"))) // nobody can cordon its Nodes
 
-	exports := filepath.Join(s.t.TempDir(), "exports.yaml")
 	for i, node := range s.lab.Nodes() {
 		pod := "weir-" + node.Record.NodeName
 		s.kubectl(fmt.Sprintf(nodeWithAgent, i+1), "create", "--validate=false", "-f", "-")
 		s.kubectl("", "-n", "kube-system", "patch", "pod", pod, "--subresource=status", "-p", runningPod)
 		kubelet.Sockets.Store(pod, node.Socket())
 
+		exports := filepath.Join(s.t.TempDir(), "exports.yaml") // an agent reads it again, so each needs its own
 		require.NoError(s.t, os.WriteFile(exports, []byte("exports: [{path: "+node.Dir()+"/flows.jsonl, allow: [{namespace: [shop]}]}]"), 0o600))
 		s.restart(node, "--history-copy", "--flow-export="+exports)
 	}
