@@ -3,7 +3,9 @@ package k8s
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
+	"syscall"
 	"time"
 )
 
@@ -13,6 +15,8 @@ const (
 	deadAfter  = 10 * time.Second
 	probeAfter = deadAfter / 2 // of silence
 )
+
+var errDeadServer = fmt.Errorf("the server has acknowledged nothing for %s", deadAfter)
 
 type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
@@ -34,6 +38,28 @@ func noticingDeadServers(dial dialFunc) dialFunc {
 		if err := errors.Join(tcp.SetKeepAliveConfig(keepAlive), limitRetransmission(tcp)); err != nil {
 			return nil, errors.Join(err, tcp.Close())
 		}
-		return tcp, nil
+		return guardedConn{tcp}, nil
 	}
+}
+
+// guardedConn reports the death of its server as errDeadServer. client-go would take the kernel's timeout for the
+// normal end of a watch.
+type guardedConn struct{ net.Conn }
+
+func (c guardedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	return n, asDeath(err)
+}
+
+func (c guardedConn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	return n, asDeath(err)
+}
+
+// asDeath knows that the kernel reports the last ICMP error instead of the timeout, if it got one.
+func asDeath(err error) error {
+	if errors.Is(err, syscall.ETIMEDOUT) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH) {
+		return errDeadServer
+	}
+	return err
 }

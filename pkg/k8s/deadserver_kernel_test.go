@@ -9,7 +9,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
 	"k8s.io/client-go/rest"
 
 	"github.com/weirnet/weir/pkg/testutils"
@@ -40,6 +39,7 @@ func TestIdleAndBusyConnectionsToADeadServerEnd(t *testing.T) {
 	for _, conn := range conns {
 		require.NoError(t, conn.SetReadDeadline(time.Now().Add(time.Minute)))
 		_, err = conn.Read(make([]byte, 1))
-		require.ErrorAs(t, err, new(unix.Errno))
+		require.ErrorIs(t, err, errDeadServer)
+		require.False(t, resumable(err), "the server may come back with a restored store")
 	}
 }

@@ -98,9 +98,9 @@ var errUndecodable = errors.New("an object cannot be decoded")
 
 // resumable reports whether the server has only throttled or lost the connection. One that refuses
 // it has stopped, and may come back with a restored store whose version soon passes the former one.
-// That may also have happened behind a connection that was silent until its pings failed.
+// That may also have happened behind a connection that was silent until it timed out.
 func resumable(err error) bool {
-	if utilnet.IsHTTP2ConnectionLost(err) {
+	if utilnet.IsHTTP2ConnectionLost(err) || errors.Is(err, errDeadServer) {
 		return false
 	}
 	return isThrottled(statusOf(err)) ||
