@@ -251,6 +251,10 @@ func (l *look) ipTable() error {
 	if p, ok := l.remotePrefix(); ok {
 		want.add(p, l.ips[p].Identity)
 	}
+	if slices.Contains(l.Record.AgentArgs, "--ipam=kubernetes") { // the clients that kube-proxy forwards get these addresses
+		want.add("10.78.0.0/32", uint32(identity.ReservedWorldIPv4))
+		want.add("fd00:78::/128", uint32(identity.ReservedWorldIPv6))
+	}
 	return cmp.Or(err, same("ipcache table", have, want))
 }
 

@@ -113,6 +113,7 @@ func startKubernetes(n *node) {
 ---
 {apiVersion: v1, kind: Node, metadata: {name: box}, spec: {podCIDRs: [10.78.0.0/16, "fd00:78::/112"]}}`)
 	n.restartWith("--kubeconfig="+api.Admin, "--ipam=kubernetes", "--ipv4-pool=", "--ipv6-pool=")
+	n.empty["weir_ipcache"] += 2 // the addresses of forwarded clients
 	n.neighbour = kubernetes{n, api, &version{}}
 }
 
