@@ -3,7 +3,6 @@ package k8s
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"syscall"
 	"time"
@@ -16,7 +15,7 @@ const (
 	probeAfter = deadAfter / 2 // of silence
 )
 
-var errDeadServer = fmt.Errorf("the server has acknowledged nothing for %s", deadAfter)
+var errDeadServer = errors.New("the connection has timed out")
 
 type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
@@ -56,7 +55,8 @@ func (c guardedConn) Write(p []byte) (int, error) {
 	return n, asDeath(err)
 }
 
-// asDeath knows that the kernel reports the last ICMP error instead of the timeout, if it got one.
+// asDeath replaces the errors of a connection that has timed out by errDeadServer. If the kernel has received
+// an ICMP error meanwhile, it reports that instead of the timeout.
 func asDeath(err error) error {
 	if errors.Is(err, syscall.ETIMEDOUT) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH) {
 		return errDeadServer
