@@ -82,7 +82,7 @@ func (p PodTraffic) findInNft(ctx context.Context) (found string, err error) {
 }
 
 func isForeignTable(name string) bool {
-	return name != "kube-proxy" && name != "weir" && !strings.HasPrefix(name, "weir_")
+	return name != "kube-proxy" && !isOwnTable(name)
 }
 
 func (p PodTraffic) findInLegacy() (string, error) {

@@ -55,7 +55,10 @@ func nftChains(ctx context.Context, podLinks string) (out []seen, ours []Rule, e
 	return out, ours, err
 }
 
-// eachFilterChain visits the base chains of a hook until an error. A kernel without nftables has none.
+// isOwnTable reports whether a part of Weir keeps the table, and would put back what another part changed in it.
+func isOwnTable(name string) bool { return name == "weir" || strings.HasPrefix(name, "weir_") }
+
+// eachFilterChain visits the base chains that other programs have at a hook, until an error. A kernel without nftables has none.
 func eachFilterChain(ctx context.Context, hook *nftables.ChainHook, visit func(nft.Conn, Chain) error) error {
 	err := nft.With(ctx, func(conn nft.Conn) error {
 		tables, err := conn.Tables()
@@ -65,7 +68,7 @@ func eachFilterChain(ctx context.Context, hook *nftables.ChainHook, visit func(n
 		chains, err := conn.Chains(&nftables.Table{})
 		for _, c := range chains {
 			chain := Chain{Tool: "nft", Family: familyName(c.Table), Table: c.Table.Name, Name: c.Name}
-			if chain.Family == "" || c.Type != nftables.ChainTypeFilter || *c.Hooknum != *hook {
+			if chain.Family == "" || c.Type != nftables.ChainTypeFilter || *c.Hooknum != *hook || isOwnTable(chain.Table) {
 				continue
 			}
 			chain.owned = slices.ContainsFunc(tables, func(t *nftables.Table) bool {

@@ -49,6 +49,17 @@ func TestTheRuleForTheTunnelStandsBetweenTheAdministratorsRulesAndTheDefault(t *
 	}
 }
 
+func TestWeirsOwnTablesGetNoRuleForTheTunnel(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("nft"))
+	for _, table := range []string{"weir_egress", "weirdo"} {
+		sh(t, "nft 'table inet "+table+" { chain in { type filter hook input priority 0; drop; }; }'")
+	}
+
+	require.NoError(t, OpenTunnel(t.Context(), []netip.AddrPort{netip.MustParseAddrPort("192.0.2.1:8472")}))
+	require.NotContains(t, sh(t, "nft list table inet weir_egress"), tunnelComment)
+	require.Contains(t, sh(t, "nft list table inet weirdo"), tunnelComment)
+}
+
 func TestAnInputChainThatDropsAndCannotBeChangedIsAnError(t *testing.T) {
 	ends := []netip.AddrPort{netip.MustParseAddrPort("192.0.2.1:8472")}
 
