@@ -23,6 +23,7 @@ func (b *builder) besideTunnel(r Rules) {
 	originalDestination := map[int]expr.CtKey{32: 20, 128: 22} // NFT_CT_DST_IP and NFT_CT_DST_IP6
 
 	c := b.chain("beside_tunnel", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -95)
+	b.Append(c, "", hasConnectionState(expr.CtStateBitUNTRACKED|expr.CtStateBitINVALID), nft.Accept) // an inner packet would inherit the mark
 	b.Append(c, "", connectionStatus(statusDNAT|statusSNAT).Is(0, 0, 0, 0), nft.Accept)
 	b.Append(c, "", nft.Meta(expr.MetaKeyIIFNAME).IsName(r.Tunnel.Device), nft.Accept)
 	b.Append(c, "", nft.Meta(expr.MetaKeyMARK).And(hostOrder.PutUint32(markMask)).IsNot(0, 0, 0, 0), nft.Accept)

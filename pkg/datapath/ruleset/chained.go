@@ -27,6 +27,11 @@ func connectionStatus(bits uint32) nft.Exprs {
 	return nft.Exprs{&expr.Ct{Key: expr.CtKeySTATUS, Register: 1}}.And(hostOrder.PutUint32(bits))
 }
 
+// hasConnectionState matches a packet in any of the states.
+func hasConnectionState(bits uint32) nft.Exprs {
+	return nft.Exprs{&expr.Ct{Key: expr.CtKeySTATE, Register: 1}}.And(hostOrder.PutUint32(bits)).IsNot(0, 0, 0, 0)
+}
+
 // masqueradedClients lowers the TTL of the packets that the node forwards to a Service or a pod under its own
 // address, so that the pod's node can tell them from this node's own.
 //

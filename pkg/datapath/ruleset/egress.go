@@ -38,7 +38,7 @@ func (b *builder) egressReplies(e Egress) {
 // would have their pod's address. The egress gateway causes them when it ends the connections of a former policy.
 func (b *builder) dropUntracked(r Rules, pools, inside map[nft.Family]nft.Exprs) {
 	c := b.chain("untracked", nftables.ChainTypeFilter, nftables.ChainHookPostrouting, 102)
-	invalid := nft.Exprs{&expr.Ct{Key: expr.CtKeySTATE, Register: 1}}.And(hostOrder.PutUint32(expr.CtStateBitINVALID)).IsNot(0, 0, 0, 0)
+	invalid := hasConnectionState(expr.CtStateBitINVALID)
 	notBypassed := nft.Meta(expr.MetaKeyMARK).And(hostOrder.PutUint32(markMask)).IsNot(hostOrder.PutUint32(markBypassed)...)
 	fromPod := nft.Meta(expr.MetaKeyIIFNAME).Is([]byte(r.PodLinks)...)
 
