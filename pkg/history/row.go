@@ -99,7 +99,7 @@ type Row struct {
 	Example Example `json:"example"`
 }
 
-// Example describes the newest connection of a row.
+// Example describes the newest connection of a row, except that a call to another replica may outlast one to the pod itself.
 type Example struct {
 	FromAddr netip.Addr `json:"fromAddr"`
 	ToAddr   netip.Addr `json:"toAddr"`
@@ -120,10 +120,13 @@ func Day(t time.Time) int64 { return t.Unix() / 86400 }
 // Merge adds the sightings of another row, whatever its key is.
 func (r *Row) Merge(o *Row) {
 	later := o.Last.Round(0).Compare(r.Last)
-	if later > 0 || (later == 0 && o.Example.compare(r.Example) > 0) {
+	isNewer := later > 0 || (later == 0 && o.Example.compare(r.Example) > 0)
+	if (isNewer && !o.wouldHide(r)) || r.wouldHide(o) {
+		r.Example = o.Example
+	}
+	if isNewer {
 		r.Days <<= Day(o.Last) - Day(r.Last)
 		r.Last = o.Last
-		r.Example = o.Example
 	}
 	r.Days |= o.Days << (Day(r.Last) - Day(o.Last))
 
@@ -136,6 +139,12 @@ func (r *Row) Merge(o *Row) {
 	r.Open = r.Open || o.Open
 	r.OpenDirect = r.OpenDirect || o.OpenDirect
 	r.Review = r.Review.Merge(o.Review)
+}
+
+// wouldHide reports whether the example is a pod's call to itself, and that of the other row a presumed call to another replica.
+// If kube-proxy masquerades the client, that example is the only trace of a call that policies can deny.
+func (r *Row) wouldHide(o *Row) bool {
+	return r.Example.FromAddr == r.Example.ToAddr && o.Presumed && o.Example.FromAddr != o.Example.ToAddr
 }
 
 // DaysSince counts the days on which the row was seen, from that of a time on.

@@ -74,6 +74,19 @@ func TestRowsMergeInAnyOrderAndGroupingAndWithDuplicates(t *testing.T) {
 	})
 }
 
+func TestAPodsCallToItselfHidesNoPresumedCallToAnotherReplica(t *testing.T) {
+	toItself, toReplica := on(2, row(pod("db"), pod("db"), 5432)), on(1, row(pod("db"), pod("db"), 5432))
+	toReplica.Presumed = true
+	toReplica.Example.ToAddr = netip.MustParseAddr("192.0.2.2")
+
+	for _, order := range [][2]Row{{toItself, toReplica}, {toReplica, toItself}} {
+		merged := order[0]
+		merged.Merge(&order[1])
+		require.Equal(t, toReplica.Example, merged.Example)
+		require.Equal(t, toItself.Last, merged.Last)
+	}
+}
+
 // covers reports whether a key stands for another.
 func covers(wide, k Key) bool {
 	name := func(pattern, name string) bool { return pattern == "" || policytypes.NameMatch(pattern).Matches(name) }
