@@ -16,6 +16,7 @@ import (
 
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/bpf"
+	"github.com/weirnet/weir/pkg/datapath/nfct"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/maps/flowmap"
 	"github.com/weirnet/weir/pkg/testutils"
@@ -152,13 +153,25 @@ func (w *world) matrix(t *testing.T, masquerade bool, more ...path) {
 			}
 		}
 		// Only the proxy can answer on a client leg, so it has seen these answers.
+		clients := w.translatedClients(t)
 		w.eachFlow(t, func(f ctmap.Flow) {
 			if f.Leg == ctmap.Client && f.SeenReply {
 				delete(proxied, f.Initiator)
+				delete(proxied, clients[nfct.Tuple{Protocol: f.Protocol, From: f.Initiator, To: f.Responder}])
 			}
 		})
 		require.Empty(t, proxied, path.name)
 	}
+}
+
+// translatedClients returns the clients of n1 by the tuples that their servers see.
+// Beside kube-proxy, a pod gets another port if netfilter leads it to a pod.
+func (w *world) translatedClients(t *testing.T) map[nfct.Tuple]netip.AddrPort {
+	clients := map[nfct.Tuple]netip.AddrPort{}
+	require.NoError(t, w.n1.Node().Do(func() error {
+		return nfct.Each(func(e nfct.Entry) { clients[e.Reply.Reversed()] = e.Original.From })
+	}))
+	return clients
 }
 
 func (w *world) eachFlow(t *testing.T, fn func(ctmap.Flow)) {

@@ -91,7 +91,7 @@ func startMesh(t testing.TB, env *testutils.Env, o options, names ...string) *me
 		c := m.planCluster(i+1, name)
 		m.clusters = append(m.clusters, c)
 		specs = append(specs, c.specs...)
-		hosts = append(hosts, lab.Host{Name: name, Addresses: []netip.Addr{c.server}})
+		hosts = append(hosts, lab.Host{Name: name, Addresses: []netip.Addr{c.server, netip.MustParseAddr(fmt.Sprint("2001:db8::", i+1))}})
 	}
 
 	m.Cluster = box.StartCluster(t, box.Options{
