@@ -26,7 +26,7 @@ func (a *app) checkEnforcement() *cobra.Command {
 			"It is reset if it must enter or leave the proxy, or needs a new lookup; its client can connect again at once. " +
 			"The effect unjudged comes with its reason. \"no longer allowed\" names what the files take away, recorded or not.\n\n" +
 			"Each kind of warning gets one line, and -o wide gives all details. " +
-			"Exit code 1 if enforcement would cut a connection, or if the call of a route, a monitor or a configured address lacks a rule.",
+			"Exit code 1 if enforcement would cut a connection, or if the call of a route, a monitor, an outside client or a configured address lacks a rule.",
 		Annotations: map[string]string{moreFormats: "wide"},
 		Args:        exactArgs(0),
 		Example:     "  weir check enforcement -n shop --since 7d\n  weir check enforcement --live -f policies/shop.yaml   # before you apply it (needs a cluster)",

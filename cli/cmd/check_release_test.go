@@ -353,3 +353,30 @@ func TestTheLastPacketToADeletedClientIsNotJudged(t *testing.T) {
 		assert.Len(t, s.run(check).Disruptions, lines, port)
 	}
 }
+
+func TestAPublicPortThatAdmitsOnlyNodesFailsTheCheck(t *testing.T) {
+	const (
+		pod        = `{kind: Pod, metadata: {namespace: shop, name: vm, labels: {app: vm}}, spec: {containers: [{name: c}]}}`
+		bySelector = `{kind: Service, metadata: {namespace: shop, name: public}, spec: {type: NodePort, selector: {app: vm}, ports: [{port: 22}]}}`
+		bySlice    = `{kind: Service, metadata: {namespace: shop, name: public}, spec: {type: NodePort, ports: [{port: 2222}]}}
+---
+{kind: EndpointSlice, metadata: {namespace: shop, name: public, labels: {kubernetes.io/service-name: public}},
+  ports: [{port: 22}], endpoints: [{addresses: [10.0.0.9], targetRef: {kind: Pod, name: vm}}]}`
+		policy = `{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {namespace: shop, name: vm},
+  spec: {endpointSelector: {matchLabels: {app: vm}}, %s}}`
+	)
+
+	for _, service := range []string{bySelector, bySlice} {
+		for rules, fails := range map[string]bool{
+			"ingress: [{fromEntities: [remote-node]}]":                                         true,
+			"ingress: [{fromEntities: [remote-node, world]}]":                                  false,
+			"ingress: [{fromEntities: [remote-node]}], ingressDeny: [{fromEntities: [world]}]": false,
+		} {
+			s := newShopScene(t, "")
+			write(t, "policies/vm.yaml", fmt.Sprintf(policy, rules))
+			s.objects = runningShop + "\n---\n" + pod + "\n---\n" + service
+			result := s.run(s.releaseCheck())
+			assert.Equal(t, fails, result.Fails(), "%s\n%s\n%s", service, rules, result.Warnings)
+		}
+	}
+}

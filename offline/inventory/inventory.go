@@ -14,6 +14,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/apimachinery/pkg/util/yaml"
@@ -27,9 +28,10 @@ import (
 // Inventory holds workloads, Services and policies.
 type Inventory struct {
 	owners   map[name]owner
-	services map[string][]corev1.Service // by namespace
-	pods     map[string][]presentPod     // by namespace
-	backends map[string][]netip.Addr     // by namespace/name of their Service
+	services map[string][]corev1.Service            // by namespace
+	pods     map[string][]presentPod                // by namespace
+	backends map[string][]netip.Addr                // by namespace/name of their Service
+	slices   map[string][]discoveryv1.EndpointSlice // likewise
 	policies []k8s.Object
 	calico   []k8s.Object
 
@@ -75,6 +77,7 @@ func newInventory() *Inventory {
 		members:    map[string][]Member{},
 		apiCallers: map[servicePort]string{},
 		backends:   map[string][]netip.Addr{},
+		slices:     map[string][]discoveryv1.EndpointSlice{},
 		namespaces: map[string]map[string]string{},
 		configMaps: map[string]ConfigMaps{},
 		grants:     map[string][]referenceGrant{},
@@ -106,7 +109,8 @@ type object struct {
 	Kind       string
 	Metadata   metav1.ObjectMeta
 	Spec       json.RawMessage
-	Endpoints  []struct{ Addresses []string }
+	Endpoints  []discoveryv1.Endpoint
+	Ports      []discoveryv1.EndpointPort
 	Webhooks   []webhook
 	Status     struct {
 		Phase        string
@@ -159,6 +163,7 @@ func (inv *Inventory) add(o object) (err error) {
 
 	case "EndpointSlice":
 		service := at.namespace + "/" + o.Metadata.Labels["kubernetes.io/service-name"]
+		inv.slices[service] = append(inv.slices[service], discoveryv1.EndpointSlice{Endpoints: o.Endpoints, Ports: o.Ports})
 		for _, e := range o.Endpoints {
 			for _, text := range e.Addresses {
 				if addr, err := netip.ParseAddr(text); err == nil {

@@ -25,7 +25,7 @@ func backendPortOf(c *traffic.Connection) backendPort {
 }
 
 // clientsAsNodes names the Services whose outside clients pass only as nodes. A replay cannot find them,
-// because a record from before they count as world has them as nodes too.
+// because a record from before they count as world has them as nodes too. A deny rule says that their cut is wanted.
 func (q Check) clientsAsNodes(recorded []*traffic.Connection) (list warnings.List, err error) {
 	examples := q.Cluster.NewExamples(q.Staged.Cluster)
 	var judged []*traffic.Connection
@@ -49,7 +49,7 @@ func (q Check) clientsAsNodes(recorded []*traffic.Connection) (list warnings.Lis
 	_, err = replay.Judge(judged, q.Staged, func(c *traffic.Connection, v replay.Verdict) {
 		isAllowed := v.Unjudged == nil && v.Verdict == types.Allow
 		switch {
-		case c.From.Forwarded && !isAllowed:
+		case c.From.Forwarded && !isAllowed && !IsDismissed(v):
 			denied = append(denied, c)
 		case !c.From.Forwarded && isAllowed:
 			admitsNodes[backendPortOf(c)] = true

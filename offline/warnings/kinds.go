@@ -85,7 +85,7 @@ const (
 // FailsCheck reports whether a kind says that something will fail once the policies are enforced.
 // What another engine Blocked fails today already, and a CutElsewhere may be that of a namespace which stays in audit.
 func (k Kind) FailsCheck() bool {
-	return k == Leftover || k == MissingNamespace || k == ConfiguredCall || k == ClosedBackend
+	return slices.Contains([]Kind{Leftover, MissingNamespace, ConfiguredCall, ClosedBackend, ClientsAsNodes}, k)
 }
 
 // IsOfRecord reports whether a kind only says what the record may lack.

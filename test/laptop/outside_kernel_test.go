@@ -196,15 +196,15 @@ func (s *exposed) awaitTable(t *testing.T, exists bool) {
 }
 
 func (s *exposed) auditNamesServices(t *testing.T) {
-	const check = "weir check enforcement --live || true"
+	const check = "weir check enforcement --live"
 	s.admit(t, "{fromEntities: [cluster]}")
 	s.await(t, check, asNodes+": network/far, network/near")
 	s.awaitTable(t, false)
 
 	s.admit(t, "{fromEntities: [cluster]}, {fromCIDR: [0.0.0.0/0]}")
-	require.Contains(t, s.run(t, 0, check), asNodes, "the clients with IPv6")
+	require.Contains(t, s.run(t, 1, check), asNodes, "the clients with IPv6")
 	s.admit(t, "{fromEntities: [cluster, world]}")
-	require.NotContains(t, s.run(t, 0, check), asNodes)
+	require.NotContains(t, s.run(t, 0, check+" || true"), asNodes)
 }
 
 func (s *exposed) clusterAdmitsNoStranger(t *testing.T) {

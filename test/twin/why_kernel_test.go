@@ -177,7 +177,7 @@ func (l *whyLab) play() {
 	for _, p := range pods {
 		podLabels = append(podLabels, "app="+l.labels[p.name]["app"], "tier="+l.labels[p.name]["tier"])
 	}
-	drafts, listed := make([][]testPolicy, *rounds), map[*site][][]gen.Disruption{}
+	drafts, listed := make([][]testPolicy, *rounds), map[*site][]checked{}
 	for i := range drafts {
 		drafts[i] = drawPolicies(l.random, podLabels)
 		for _, s := range l.sites {
@@ -194,7 +194,7 @@ func (l *whyLab) play() {
 		for _, s := range l.sites {
 			l.apply(objectsOf(policies))
 			drops := l.compareVerdicts(s)
-			for _, d := range listed[s][i] {
+			for _, d := range listed[s][i].lines {
 				l.counts["listed as "+d.Effect]++
 			}
 			s.compareList(listed[s][i], drops)
@@ -486,8 +486,15 @@ func (s *site) record(connections []*scenario) {
 	}
 }
 
-// checkEnforcement returns the lines of all nodes.
-func (l *whyLab) checkEnforcement(s *site, policies []object) (all []gen.Disruption) {
+// checked is what weir check enforcement has printed for all nodes.
+type checked struct {
+	lines    []gen.Disruption
+	warnings string
+	failed   bool
+}
+
+func (l *whyLab) checkEnforcement(s *site, policies []object) checked {
+	var all []gen.Disruption
 	var text []byte
 	for _, p := range policies {
 		document, err := yaml.Marshal(p)
@@ -508,32 +515,67 @@ func (l *whyLab) checkEnforcement(s *site, policies []object) (all []gen.Disrupt
 	if s == l.sites[0] {
 		l.compareMap(s, file, all)
 	}
-	return all
+	return checked{all, problems.String(), !cmd.ProcessState.Success()}
 }
 
 // compareList demands a line for each dropped connection, and a dropped connection for each line that says "cut".
-func (s *site) compareList(lines []gen.Disruption, drops map[*scenario]*gen.Event) {
+// The record has only the ends behind a node's port or a load balancer, so a line may also be about a direct call between those.
+func (s *site) compareList(check checked, drops map[*scenario]*gen.Event) {
 	names := func(name string, p gen.EventPeer) bool {
 		return slices.Contains([]string{p.Pod, p.IP, strings.Replace(p.Workload, "StatefulSet", "default", 1)}, name) ||
 			slices.ContainsFunc(p.Labels, func(l string) bool { return strings.HasPrefix(l, "reserved:"+name) })
 	}
+	isAbout := func(d gen.Disruption, e gen.Event) bool {
+		return names(d.From, e.Source) && names(d.To, e.Destination) && d.Port == int(e.Destination.Port)
+	}
+
 	confirmed := map[gen.Disruption]bool{}
 	for c, drop := range drops {
-		found := false
-		for _, d := range lines {
+		found := s.audits() && drop.Source.Forwarded && check.failsFor(c)
+		for _, d := range check.lines {
 			for _, e := range s.recorded[c] {
-				if names(d.From, e.Source) && names(d.To, e.Destination) && d.Port == int(e.Destination.Port) {
+				if isAbout(d, e) {
 					found, confirmed[d] = true, true
 				}
 			}
 		}
 		if !found {
-			s.t.Errorf("check enforcement lacks %s: %s\nrecorded: %+v\nlisted: %+v", s.describe(c), endsOf(drop), s.recorded[c], lines)
+			s.t.Errorf("check enforcement lacks %s: %s\nrecorded: %+v\nlisted: %+v", s.describe(c), endsOf(drop), s.recorded[c], check)
 		}
 	}
-	for _, d := range lines {
+
+	for _, d := range check.lines {
+		for c, flows := range s.recorded {
+			for _, e := range flows {
+				if d.Effect != "unjudged" && !confirmed[d] && c.ways[0] != direct && c.ways[0] != clusterIP && isAbout(d, e) {
+					confirmed[d] = s.dropsDirectCall(e)
+				}
+			}
+		}
 		if d.Effect != "unjudged" && !confirmed[d] {
 			s.t.Errorf("check enforcement lists what was not cut: %s: %+v", s.name, d)
 		}
 	}
+}
+
+// failsFor reports whether the check names the Service of a connection, because audit mode has recorded its clients as nodes.
+func (check checked) failsFor(c *scenario) bool {
+	warning := fmt.Sprintf(`pass only as nodes.*\bdefault/s%d\b`, c.service(0))
+	return check.failed && regexp.MustCompile(warning).MatchString(check.warnings)
+}
+
+// dropsDirectCall calls the destination of a flow, which must be a pod, from the host that has its source address.
+func (s *site) dropsDirectCall(e gen.Event) bool {
+	c := &scenario{ways: []way{direct}, transport: tcp}
+	for _, h := range hosts {
+		for family, addr := range h.addrs {
+			switch addr.String() {
+			case e.Source.IP:
+				c.client, c.family = h, family
+			case e.Destination.IP:
+				c.backends = []host{h}
+			}
+		}
+	}
+	return c.client.name != "" && e.Destination.Pod != "" && s.try(c) != nil
 }
