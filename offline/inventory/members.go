@@ -109,7 +109,7 @@ func (inv *Inventory) SelectsNoPod(service string) bool {
 func (inv *Inventory) listMembers() {
 	inv.selecting = map[string]*serviceIndex{}
 	for namespace, services := range inv.services {
-		inv.selecting[namespace] = newServiceIndex(services)
+		inv.selecting[namespace] = newServiceIndex(slices.Concat(services, inv.exposedBySlices(namespace)))
 	}
 
 	add := func(namespace string, m Member, spec *corev1.PodSpec) {

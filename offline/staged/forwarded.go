@@ -25,7 +25,8 @@ func backendPortOf(c *traffic.Connection) backendPort {
 }
 
 // clientsAsNodes names the Services whose outside clients pass only as nodes. A replay cannot find them,
-// because a record from before they count as world has them as nodes too. A deny rule says that their cut is wanted.
+// because a record from before they count as world has them as nodes too.
+// A port that a deny rule closes counts only if nodes have called it.
 func (q Check) clientsAsNodes(recorded []*traffic.Connection) (list warnings.List, err error) {
 	examples := q.Cluster.NewExamples(q.Staged.Cluster)
 	var judged []*traffic.Connection
@@ -37,19 +38,20 @@ func (q Check) clientsAsNodes(recorded []*traffic.Connection) (list warnings.Lis
 	}
 
 	// An ipBlock admits only the real addresses of nodes, which the record has.
-	admitsNodes := map[backendPort]bool{}
+	calledByNodes := map[backendPort]bool{}
 	for _, c := range recorded {
 		isMasqueraded := c.From.Forwarded && !c.From.Anonymous
 		if c.Passed() && (isMasqueraded || c.From.Is(labels.NameRemoteNode)) {
-			admitsNodes[backendPortOf(c)] = true
+			calledByNodes[backendPortOf(c)] = true
 		}
 	}
 
+	admitsNodes := maps.Clone(calledByNodes)
 	var denied []*traffic.Connection
 	_, err = replay.Judge(judged, q.Staged, func(c *traffic.Connection, v replay.Verdict) {
 		isAllowed := v.Unjudged == nil && v.Verdict == types.Allow
 		switch {
-		case c.From.Forwarded && !isAllowed && !IsDismissed(v):
+		case c.From.Forwarded && !isAllowed && (!IsDismissed(v) || calledByNodes[backendPortOf(c)]):
 			denied = append(denied, c)
 		case !c.From.Forwarded && isAllowed:
 			admitsNodes[backendPortOf(c)] = true

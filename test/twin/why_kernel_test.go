@@ -531,7 +531,8 @@ func (s *site) compareList(check checked, drops map[*scenario]*gen.Event) {
 
 	confirmed := map[gen.Disruption]bool{}
 	for c, drop := range drops {
-		found := s.audits() && drop.Source.Forwarded && check.failsFor(c)
+		asNode := slices.ContainsFunc(s.recorded[c], func(e gen.Event) bool { return names("remote-node", e.Source) })
+		found := s.audits() && asNode && names("world", drop.Source) && check.failsFor(c)
 		for _, d := range check.lines {
 			for _, e := range s.recorded[c] {
 				if isAbout(d, e) {
