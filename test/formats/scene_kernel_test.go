@@ -175,7 +175,7 @@ func playScene(t *testing.T, env *testutils.Env, bin string) map[string][]byte {
 	for name, word := range map[string]string{
 		"run/state/proxy/policy.json": "keepLatest",
 		"run/state/remote-pods.json":  "shop/db", "flows.jsonl": "rates",
-		"run/state/proxy/answers.json": "rates", "run/state/outside/health-checks.json": "32000", "data/address-history.json": "shop/web",
+		"run/state/proxy/answers.json": `"shared"`, "run/state/outside/health-checks.json": "32000", "data/address-history.json": "shop/web",
 		"data/encryption/peers.json": "n2", "data/sources/index.journal": "journaled", "data/host-policy-boot.json": "peers",
 		"data/identities.json": "\n{", "data/host-policy.json": "graceEnds", "data/api-server/store.json": "resourceVersion",
 	} {
