@@ -173,9 +173,12 @@ func playScene(t *testing.T, env *testutils.Env, bin string) map[string][]byte {
 	s.askResolver()
 	s.kubectl("---\n"+journaledPolicy, "create", "-f", "-")
 	for name, word := range map[string]string{
+		// The proxy can store the name among the pod's selectors before it has the answer. The verdict on the resolver comes last.
+		"run/state/proxy/answers.json": `"shared"`,
+
 		"run/state/proxy/policy.json": "keepLatest",
 		"run/state/remote-pods.json":  "shop/db", "flows.jsonl": "rates",
-		"run/state/proxy/answers.json": `"shared"`, "run/state/outside/health-checks.json": "32000", "data/address-history.json": "shop/web",
+		"run/state/outside/health-checks.json": "32000", "data/address-history.json": "shop/web",
 		"data/encryption/peers.json": "n2", "data/sources/index.journal": "journaled", "data/host-policy-boot.json": "peers",
 		"data/identities.json": "\n{", "data/host-policy.json": "graceEnds", "data/api-server/store.json": "resourceVersion",
 	} {
