@@ -29,14 +29,15 @@ func (a *app) labDemo(o *labOptions) *cobra.Command {
 			"it sends those HTTP requests and DNS queries too. It also explains one denied and one allowed connection.\n\n" +
 			"It then sends the packets again in a second lab without enforcement, where everything must pass. " +
 			"Both labs are removed at the end.\n\n" +
-			"The exit code is 1 if a result differs or something is left over.",
+			"The exit code is 1 if a result differs or a lab leaves something of its own behind.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if expected == "" {
 				expected = filepath.Join(args[0], "lab", "expected.txt")
 			}
 			o.dir = fmt.Sprintf("%s-demo-%d", o.dir, os.Getpid())
 			if page {
-				return a.demoPage(c.Context(), o, args[0])
+				_, err := a.withLab(c.Context(), o, args[0], func(l *lab.Lab) error { return a.demoPage(c.Context(), o, l, args[0]) })
+				return err
 			}
 			return a.runDemo(c.Context(), o, args[0], expected, [][2]string{{"denied", denied}, {"allowed", allowed}})
 		}}
@@ -59,43 +60,67 @@ func (a *app) runDemo(ctx context.Context, o *labOptions, folder, expected strin
 	if err != nil {
 		return fmt.Errorf("%s: %w", expected, err)
 	}
-	before, err := takeStock(o.bpffs)
-	if err != nil {
-		return err
-	}
+
 	o.enforcement = "default"
-	differ, err := a.demoEnforced(ctx, o, folder, want, pairs)
+	var differ, denied bool
+	first, err := a.withLab(ctx, o, folder, func(l *lab.Lab) (err error) {
+		differ, err = a.demoEnforced(ctx, o, l, folder, want, pairs)
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	open, err := a.demoOpen(ctx, o.beside("-never"), folder)
+
+	open := o.beside("-never")
+	open.enforcement = "never"
+	second, err := a.withLab(ctx, open, folder, func(l *lab.Lab) (err error) {
+		denied, err = a.demoOpen(ctx, open, l)
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	left, err := before.settle(o.bpffs)
-	if err != nil {
-		return err
-	}
-	if left == "" && o.brief {
-		fmt.Fprintln(a.out, "left over: nothing")
-	} else if left == "" {
-		fmt.Fprintf(a.out, "\nleft over: nothing; there are no more links, pins, programs, maps, namespaces and processes than before (%s)\n", before)
-	} else {
-		fmt.Fprintf(a.out, "\nleft over: %s\nthese counts are of the whole machine: if another lab, test or agent started meanwhile, run this again without it\n", left)
-	}
-	if differ || open || left != "" {
+
+	left := a.reportLeftovers(ctx, append(first, second...), o.brief)
+	if differ || denied || left {
 		return errNo
 	}
 	return nil
 }
 
-// demoPage sends the packets of the matrix and the requests once, and serves the page until ctx ends.
-func (a *app) demoPage(ctx context.Context, o *labOptions, folder string) (err error) {
+// withLab starts a lab, uses it and removes it. It returns what the lab had on the machine.
+func (a *app) withLab(ctx context.Context, o *labOptions, folder string, use func(*lab.Lab) error) (_ lab.Footprint, err error) {
 	l, _, err := a.labUp(ctx, o, folder)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer func() { err = errors.Join(err, l.Down(context.WithoutCancel(ctx))) }()
+
+	if err := use(l); err != nil {
+		return nil, err
+	}
+	return l.Footprint()
+}
+
+// reportLeftovers prints what the removed labs have left on the machine, and reports whether there is any.
+func (a *app) reportLeftovers(ctx context.Context, labs lab.Footprint, brief bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+
+	left := labs.LeftOver(ctx)
+	switch {
+	case len(left) > 0:
+		fmt.Fprintf(a.out, "\nleft over:\n  %s\n", strings.Join(left, "\n  "))
+	case brief:
+		fmt.Fprintln(a.out, "left over: nothing")
+	default:
+		fmt.Fprintln(a.out, "\nleft over: nothing; the directories, processes and BPF maps of both labs are gone")
+	}
+	return len(left) > 0
+}
+
+// demoPage sends the packets of the matrix and the requests once, and serves the page until ctx ends.
+func (a *app) demoPage(ctx context.Context, o *labOptions, l *lab.Lab, folder string) error {
 	if _, err := lab.ProbeMatrix(ctx, l, o.timeout); err != nil {
 		return err
 	}
@@ -108,12 +133,7 @@ func (a *app) demoPage(ctx context.Context, o *labOptions, folder string) (err e
 }
 
 // demoEnforced probes with the folder's policies in force and explains the pairs.
-func (a *app) demoEnforced(ctx context.Context, o *labOptions, folder string, want []lab.Table, pairs [][2]string) (differ bool, err error) {
-	l, _, err := a.labUp(ctx, o, folder)
-	if err != nil {
-		return false, err
-	}
-	defer func() { err = errors.Join(err, l.Down(context.WithoutCancel(ctx))) }()
+func (a *app) demoEnforced(ctx context.Context, o *labOptions, l *lab.Lab, folder string, want []lab.Table, pairs [][2]string) (differ bool, err error) {
 	p, err := lab.ProbeMatrix(ctx, l, o.timeout)
 	if err != nil {
 		return false, err
@@ -206,13 +226,7 @@ func (a *app) explainPairs(ctx context.Context, l *lab.Lab, folder string, pairs
 
 // demoOpen probes with enforcement off: every cell must be allowed, which
 // proves that the servers answer.
-func (a *app) demoOpen(ctx context.Context, o *labOptions, folder string) (denied bool, err error) {
-	o.enforcement = "never"
-	l, _, err := a.labUp(ctx, o, folder)
-	if err != nil {
-		return false, err
-	}
-	defer func() { err = errors.Join(err, l.Down(context.WithoutCancel(ctx))) }()
+func (a *app) demoOpen(ctx context.Context, o *labOptions, l *lab.Lab) (denied bool, err error) {
 	p, err := lab.ProbeMatrix(ctx, l, o.timeout)
 	if err != nil {
 		return false, err

@@ -242,8 +242,8 @@ func labBinaries(cfg *lab.Config, dir string) error {
 		dir = filepath.Dir(self)
 	}
 	cfg.Agent, cfg.Plugin = filepath.Join(dir, "weir-agent"), filepath.Join(dir, "weir-cni")
-	if _, err := os.Stat(cfg.Plugin); err != nil && dir == "/usr/bin" {
-		cfg.Plugin = "/usr/lib/cni/weir-cni" // as the packages install it
+	if _, err := os.Stat(cfg.Plugin); err != nil {
+		cfg.Plugin = filepath.Join(dir, "../lib/cni/weir-cni") // as in a package, installed or only unpacked
 	}
 	for _, b := range []string{cfg.Agent, cfg.Plugin} {
 		if _, err := os.Stat(b); err != nil {

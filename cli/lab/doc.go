@@ -2,8 +2,9 @@
 // plugin, outside hosts, servers on every declared port, and real packets between them. It starts weir-agent, weir-cni
 // and the stores as processes. The commands "weir lab" and the tests in test/ use it.
 //
-// Up builds a lab in a directory, and Down removes everything. Each lab has its own directory, so several can run side
-// by side. Matrix and SendProbes send packets for every pair, and Ask sends one HTTP request or DNS query. ProbeMatrix
+// Up builds a lab in a directory, and Down removes everything, which a Footprint can confirm. Each lab has its own
+// directory, so several can run side by side.
+// Matrix and SendProbes send packets for every pair, and Ask sends one HTTP request or DNS query. ProbeMatrix
 // also follows the agents' events with a Recorder, and so finds the direction and the rule for each denied pair. Tables
 // makes truth tables from both.
 //

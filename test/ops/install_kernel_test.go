@@ -31,7 +31,8 @@ func TestTheShopRunsFromThePackages(t *testing.T) {
 	checkPackages(t, dir+"/weir", `\S+`)
 }
 
-// checkPackages installs BASE.deb and BASE.rpm in turn, runs the shop and the service from each, and removes it.
+// checkPackages runs the shop from the unpacked BASE.deb. It then installs that and BASE.rpm in turn,
+// runs the shop and the service from each, and removes it.
 func checkPackages(t *testing.T, base, versionPattern string) {
 	demo := fromPage(t, "docs/kubernetes.md", "```sh test=TestTheShopRunsFromThePackages\n(.*)")[0]
 	testutils.Kernel(t, testutils.Tool("rpm"), testutils.Tool("systemctl"))
@@ -39,6 +40,10 @@ func checkPackages(t *testing.T, base, versionPattern string) {
 	inTree(t, `cp "$0.deb" "$1/weir.deb"; cp "$0.rpm" "$1/weir.rpm"`, base, m.dir)
 	m.sh(`tree='` + box.Tree(t, ".") + `'; [ ! -d "$tree" ] || mount -t tmpfs tmpfs "$tree"`)
 	clean := m.state()
+
+	m.sh("dpkg-deb --extract weir.deb unpacked")
+	assert.Contains(t, m.sh("unpacked/usr/bin/weir lab demo unpacked/usr/share/weir/examples/shop --brief"), "left over: nothing")
+
 	for _, p := range []struct{ install, remove string }{
 		{"dpkg --no-triggers -i weir.deb", "dpkg --no-triggers --purge weir"},
 		{"rpm --upgrade --replacepkgs --nodeps weir.rpm", "rpm --erase weir"},
@@ -46,8 +51,7 @@ func checkPackages(t *testing.T, base, versionPattern string) {
 		m.sh(p.install)
 		assert.Regexp(t, `^weir-agent version `+versionPattern+`\n`, m.sh("weir-agent version"))
 
-		// The demo's exit code also counts the BPF objects of other tests, so the state below stands in for it.
-		out, _ := m.try(demo)
+		out := m.sh(demo)
 		require.Regexp(t, `(?s)== 0 cells differ.*POST /rates/eur +403.*enforcement never: \d+ of`, out)
 		assert.NotRegexp(t, "DIFFERS|DENIED WITHOUT", out)
 		summary, _, _ := strings.Cut(out, "left over:")
