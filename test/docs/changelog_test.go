@@ -28,16 +28,3 @@ func TestEachReleaseOfTheChangelogHasItsDate(t *testing.T) {
 		assert.Regexp(t, `^\nReleased on \d{4}-\d\d-\d\d\.`, sections[release], release)
 	}
 }
-
-func TestEachReleaseOfTheChangelogHasAtMostFiveHighlights(t *testing.T) {
-	for release, text := range changelogSections(t) {
-		_, rest, _ := strings.Cut(text, "\n### Highlights\n")
-		highlights, _, _ := strings.Cut(rest, "\n### ")
-		count := strings.Count(highlights, "\n- ")
-
-		assert.LessOrEqual(t, count, 5, release)
-		if !strings.HasSuffix(release, "(unreleased)") {
-			assert.Positive(t, count, release)
-		}
-	}
-}

@@ -17,8 +17,7 @@
 // and the anchors of the built site; if SCREENSHOTS names a folder, it gets pictures of them.
 //
 // "go generate" draws the pictures, and writes the tables of lint codes and of warnings. The latter come from
-// pkg/health/codes.yaml, which must have exactly the codes of the Go source. A limit that several pages
-// need may stand on only one of them; prose_test.go lists these.
+// pkg/health/codes.yaml, which must have exactly the codes of the Go source.
 //
 // A string of a program or a template of the chart cites the manual as site_url of mkdocs.yml, followed
 // by PAGE/#ANCHOR. The section must exist, and the name of a file in docs/ is an error there.
