@@ -237,7 +237,7 @@ spec:
               - {key: type, operator: NotIn, values: [virtual-kubelet]}
       initContainers:
       - name: install-cni
-        image: "localhost/weir:0.8.0-dev"
+        image: "localhost/weir:0.9.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
@@ -258,7 +258,7 @@ spec:
           mv -f .weir-cni.new weir-cni
       # The mount propagates to the node, so that pinned maps and programs outlive the pod.
       - name: mount-bpffs
-        image: "localhost/weir:0.8.0-dev"
+        image: "localhost/weir:0.9.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext: {privileged: true}
@@ -272,7 +272,7 @@ spec:
       containers:
       - name: agent
         command: [weir-agent]
-        image: "localhost/weir:0.8.0-dev"
+        image: "localhost/weir:0.9.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext: {privileged: true}
@@ -343,7 +343,7 @@ spec:
         - --bpf-root=/sys/fs/bpf/weir
         - --ready-file=/tmp/ready
         - --stay
-        image: "localhost/weir:0.8.0-dev"
+        image: "localhost/weir:0.9.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
@@ -393,7 +393,7 @@ spec:
       initContainers:
       - name: cleanup
         command: [weir-agent, cleanup]
-        image: "localhost/weir:0.8.0-dev"
+        image: "localhost/weir:0.9.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext: {privileged: true}
@@ -409,7 +409,7 @@ spec:
         - {name: cni-conf, mountPath: "/etc/cni/net.d"}
       - name: remove-cni
         command: [rm, -f, weir-cni]
-        image: "localhost/weir:0.8.0-dev"
+        image: "localhost/weir:0.9.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
@@ -422,7 +422,7 @@ spec:
       containers:
       - name: done
         command: [sleep, "2147483647"]
-        image: "localhost/weir:0.8.0-dev"
+        image: "localhost/weir:0.9.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
@@ -482,7 +482,7 @@ spec:
         - --history-owner-role=weir-history
         - --taints
         - --owner-role=weir-operator
-        image: "localhost/weir:0.8.0-dev"
+        image: "localhost/weir:0.9.0-dev"
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:

@@ -60,9 +60,10 @@ func TestTheKeysInReleasedEventsStillNameTheirCalls(t *testing.T) {
 		rows := record.Rows()
 		denied := rows[slices.IndexFunc(rows, func(r *Row) bool { return r.Outcome == Denied })]
 
+		seal := record.Nodes[0].Secret.Seal // before 0.8.0 there was no secret, which seals nothing
 		events := string(f.Original("policies/events.json"))
-		require.Contains(t, events, denied.AllowCommand("--live", denied.CallKey()))
-		require.Contains(t, events, denied.AdmitCommand("--live", denied.CallerKey(), denied.CallName()))
+		require.Contains(t, events, denied.AllowCommand("--live", seal(denied.CallKey())))
+		require.Contains(t, events, denied.AdmitCommand("--live", seal(denied.CallerKey()), denied.CallName()))
 	})
 }
 

@@ -23,7 +23,7 @@ import (
 )
 
 // Release is the semantic version of this tree.
-const Release = "0.8.0-dev"
+const Release = "0.9.0-dev"
 
 // MinKernel is the oldest Linux on which the agent has all its features.
 const MinKernel = "6.6"

@@ -12,17 +12,15 @@ import (
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
 
-// watchesAllPods is the last release whose agents always do so, and whose operator copies no Pod.
-const watchesAllPods = "19cd2d2e"
-
 // release is the files of one version.
 type release struct{ manifest, operator, agent string }
 
 func TestNoVerdictChangesInAnyOrderOfAnUpgradeAndTheWayBack(t *testing.T) {
+	last := box.LastRelease(t)
 	former := release{
-		manifest: filepath.Join(box.FormerSource(t, watchesAllPods), "install/weir.yaml"),
-		operator: box.FormerOperator(t, watchesAllPods),
-		agent:    filepath.Join(box.FormerBinaries(t, watchesAllPods), "weir-agent"),
+		manifest: filepath.Join(box.FormerSource(t, last), "install/weir.yaml"),
+		operator: box.FormerOperator(t, last),
+		agent:    filepath.Join(box.FormerBinaries(t, last), "weir-agent"),
 	}
 	current := release{box.Tree(t, "install/weir.yaml"), box.Binary(t, "weir-operator"), box.Binary(t, "weir-agent")}
 
@@ -41,7 +39,7 @@ func TestNoVerdictChangesInAnyOrderOfAnUpgradeAndTheWayBack(t *testing.T) {
 		f.replaceParts(order, current)
 		f.awaitScope(true)
 		f.replaceParts(order, former)
-		f.awaitScope(false)
+		f.awaitScope(true)
 	}
 	stop()
 }

@@ -18,8 +18,7 @@ import (
 
 // useFormerVersion replaces the agent of a node without pods by that of the last release, and leaves it stopped.
 func (c *cluster) useFormerVersion(b *box.Box) {
-	releases := box.Releases(c.t)
-	former := box.FormerBinaries(c.t, releases[len(releases)-1])
+	former := box.FormerBinaries(c.t, box.LastRelease(c.t))
 	require.NoError(c.t, b.KillAgent())
 	require.NoError(c.t, b.Node().Do(exec.Command(b.Record.Agent, append([]string{"cleanup"}, b.Record.AgentArgs...)...).Run))
 	b.Record.Agent = filepath.Join(former, "weir-agent")

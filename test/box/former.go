@@ -43,6 +43,13 @@ func Releases(t testing.TB) (commits []string) {
 	return commits
 }
 
+// LastRelease returns the commit of the newest release, beside whose programs the tree must work.
+func LastRelease(t testing.TB) string {
+	t.Helper()
+	releases := Releases(t)
+	return releases[len(releases)-1]
+}
+
 func checkout() string {
 	_, self, _, _ := runtime.Caller(0)
 	return filepath.Join(filepath.Dir(self), "..", "..")
@@ -96,7 +103,7 @@ func FormerSource(t testing.TB, commit string) string {
 	}
 
 	runScript(t, checkout(), `rm -rf "$2.tmp"; mkdir "$2.tmp"; git archive "$1" | tar -x -C "$2.tmp"`, commit, dir)
-	if releases := Releases(t); commit == releases[len(releases)-1] {
+	if commit == LastRelease(t) {
 		shareBaseLibraries(t, dir+".tmp")
 	}
 	if err := os.Rename(dir+".tmp", dir); err != nil {

@@ -188,8 +188,7 @@ func awaitTrap(p *trap) bool {
 
 func TestLongListsSurviveAnUpgradeAndTheWayBack(t *testing.T) {
 	env := testutils.Kernel(t, tools...)
-	releases := box.Releases(t)
-	former := box.FormerBinaries(t, releases[len(releases)-1])
+	former := box.FormerBinaries(t, box.LastRelease(t))
 	c := startBesideHosts(t, env, former, listsPolicy(networks(20, 1100), networks(30, 1100)))
 	defer sendToHosts(t, c)()
 

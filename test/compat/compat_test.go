@@ -110,15 +110,13 @@ func TestAnExceptionNeedsAFindingAndALineInTheChangelog(t *testing.T) {
 }
 
 func versions(t *testing.T) (released, current version) {
-	releases := box.Releases(t)
-	return versionsSince(t, releases[len(releases)-1])
+	return versionsSince(t, box.LastRelease(t))
 }
 
 func versionsSince(t *testing.T, commit string) (released, current version) {
 	source, bin := box.FormerSource(t, commit), filepath.Join(box.FormerBinaries(t, commit), "real")
 	shell(t, source, `ln -sf ../weir-cni "$0/"
-		for p in operator relay; do [ ! -d $p ] || go build "$1" -buildvcs=false -o "$0/weir-$p" ./$p; done
-		go build "$1" -buildvcs=false -o "$0/" ./cmd/weir-speaker`, bin, testmode.FormerBuildFlag)
+		for p in operator relay speaker; do [ ! -d $p ] || go build "$1" -buildvcs=false -o "$0/weir-$p" ./$p; done`, bin, testmode.FormerBuildFlag)
 	examples := filepath.Join(source, "examples")
 	return version{source, bin, examples}, version{box.Tree(t, "."), filepath.Dir(box.Binary(t, "weir")), examples}
 }

@@ -53,7 +53,7 @@ func TestTheProgramsStoreAllThatTheLastReleaseStoredForACluster(t *testing.T) {
 	second.drain(weir)
 	s.files["history/from-copy.jsonl"] = s.awaitLiveHistory(weir, `"fromCopy"`, `"namespace"`)
 	s.kubectl("", "delete", "--force", "--grace-period=0", "-n", "kube-system", "pod/weir-n2", "node/n2")
-	s.files["histories.json"] = s.awaitObjects([]string{"weirhistories"}, `"left"`, `"drained": true`, "weir.net/joined")
+	s.files["histories.json"] = s.awaitObjects([]string{"weirhistories"}, `"left"`, `"drained": true`, "weir.net/joined", `"inherited"`)
 	s.files["history/left.jsonl"] = s.awaitLiveHistory(weir, `"left"`)
 
 	// A new operator folds the departed nodes into the archives at once.
@@ -172,10 +172,11 @@ func (s *scene) learn(weir string) {
 	s.kubectl("", "delete", "ciliumclusterwidenetworkpolicy/weir-learn")
 }
 
-// drain records a call of the second node's only pod, empties the node, and stops its agent.
+// drain records an allowed and a denied call of the second node's only pod, empties the node, and stops its agent.
 func (s *scene) drain(weir string) {
 	s.call(weir, "shop/db", "192.0.2.80")
-	s.awaitHistory(weir, `"fromPod":"shop/db"`)
+	s.run("", "sh", "-c", `! "$0" lab --dir "$1" exec shop/db -- curl -s --noproxy '*' --max-time 1 192.0.2.81`, weir, s.lab.Dir())
+	s.awaitHistory(weir, `"fromPod":"shop/db"`, "192.0.2.81")
 
 	s.kubectl("", "cordon", s.node.Record.NodeName)
 	require.NoError(s.t, os.Remove(filepath.Join(s.lab.Record.SourceDir, "db.yaml")))

@@ -34,6 +34,7 @@ func TestTheProgramsStoreAllThatTheLastReleaseStoredForPolicies(t *testing.T) {
 
 	s.denyCall(weir)
 	s.suggestForNamespaces(weir)
+	s.suggestTrust(weir)
 	s.useEmergencySwitch(weir, install)
 	s.suggestSupplement(weir)
 	s.shareIdentity()
@@ -63,15 +64,28 @@ func (s *scene) suggestForNamespaces(weir string) {
 	s.run(record, weir, "policy", "suggest", "--output-dir", dir, "--per-namespace")
 	s.run(record, weir, "policy", "suggest", "--output-dir", dir, "-n", "shop", "--replace", "--ignore-label=component")
 
-	names, err := fs.Glob(os.DirFS(dir), "*/*.yaml")
-	require.NoError(s.t, err)
-	for _, name := range names {
-		s.files["suggested/"+name] = s.read(filepath.Join(dir, name))
-	}
-
+	s.keepSuggested(dir, "suggested/")
 	require.Contains(s.t, s.files, "suggested/data/namespace.yaml")
 	require.Contains(s.t, s.files, "suggested/shop/zz-namespace.yaml")
 	require.Contains(s.t, string(s.files["suggested/shop/job.yaml"]), "weir.dev/ignored-labels")
+}
+
+// suggestTrust lets shop/web call every port of both namespaces.
+func (s *scene) suggestTrust(weir string) {
+	dir := s.t.TempDir()
+	s.run(string(s.files["history/denied.jsonl"]), weir, "policy", "suggest", "--output-dir", dir, "--per-namespace", "--trust", "shop/web")
+
+	s.keepSuggested(dir, "trusted/")
+	require.Contains(s.t, string(s.files["trusted/data/namespace.yaml"]), "weir.dev/trusted")
+}
+
+// keepSuggested keeps the policies of a directory under names with a prefix.
+func (s *scene) keepSuggested(dir, prefix string) {
+	names, err := fs.Glob(os.DirFS(dir), "*/*.yaml")
+	require.NoError(s.t, err)
+	for _, name := range names {
+		s.files[prefix+name] = s.read(filepath.Join(dir, name))
+	}
 }
 
 // suggestSupplement repairs the denied call beside the NetworkPolicy that has denied it.

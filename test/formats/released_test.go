@@ -2,7 +2,6 @@ package formats
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"os"
 	"os/exec"
@@ -70,23 +69,25 @@ func TestSuggestKeepsAReleasedGroupOfNamespaces(t *testing.T) {
 	})
 }
 
-// The files record the levels of the namespaces, and the ignored label.
+// The files record the levels of the namespaces, the ignored label and the trusted client.
 func TestSuggestKeepsTheChoicesOfAReleasedSuggestion(t *testing.T) {
 	weir := box.Binary(t, "weir")
-	formats.EachWith(t, "policies/suggested", func(t *testing.T, f formats.Fixture) {
-		f = f.Sub("policies")
-		box.Must(t, exec.CommandContext(t.Context(), weir, "policy", "suggest", f.Path("history/denied.jsonl"), "--output-dir", f.Path("suggested")))
+	for _, dir := range []string{"suggested", "trusted"} {
+		formats.EachWith(t, "policies/"+dir, func(t *testing.T, f formats.Fixture) {
+			f = f.Sub("policies")
+			box.Must(t, exec.CommandContext(t.Context(), weir, "policy", "suggest", f.Path("history/denied.jsonl"), "--output-dir", f.Path(dir)))
 
-		names := f.Names("^suggested/")
-		written, err := filepath.Glob(f.Path("suggested/*/*"))
-		require.NoError(t, err)
-		assert.Len(t, written, len(names))
-		for _, name := range names {
-			text, err := os.ReadFile(f.Path(name))
+			names := f.Names("^" + dir + "/")
+			written, err := filepath.Glob(f.Path(dir + "/*/*"))
 			require.NoError(t, err)
-			assert.Equal(t, string(f.Original(name)), string(text))
-		}
-	})
+			assert.Len(t, written, len(names))
+			for _, name := range names {
+				text, err := os.ReadFile(f.Path(name))
+				require.NoError(t, err)
+				assert.Equal(t, string(f.Original(name)), string(text))
+			}
+		})
+	}
 }
 
 // A rendering of a release may have left its ConfigMap in the cluster.
@@ -104,10 +105,9 @@ func TestTheUninstallHookLooksForTheReleasedConfigMap(t *testing.T) {
 
 // People write policy tests and case files, so the samples are those in each release's tree.
 func TestReleasedPolicyTestsAndCasesGiveTheSameResults(t *testing.T) {
-	releases := box.Releases(t)
-	last := filepath.Join(box.FormerBinaries(t, releases[len(releases)-1]), "real", "weir")
+	last := filepath.Join(box.FormerBinaries(t, box.LastRelease(t)), "real", "weir")
 	compared := map[string]bool{} // by git's hash, since releases share samples
-	for _, commit := range releases {
+	for _, commit := range box.Releases(t) {
 		for _, sample := range []string{"examples/shop", "test/cases/policy-cases.json.gz"} {
 			hash, err := exec.CommandContext(t.Context(), "git", "rev-parse", commit+":"+sample).Output()
 			require.NoError(t, err)
@@ -145,27 +145,12 @@ func TestReleasedPackagesKeepTheNamesOfTheirJSONFields(t *testing.T) {
 		require.NotEmpty(t, names, dir)
 		return names
 	}
-	releases := box.Releases(t)
-	source := box.FormerSource(t, releases[len(releases)-1])
-	for released, present := range map[string]string{
-		"cli/lab": "", "pkg/endpoint": "", "pkg/ipam": "", "pkg/k8s": "", "pkg/k8s/v1alpha1": "", "pkg/policy/types": "",
-		"pkg/proxy/wire": "", "pkg/types": "", "plugins/weir-cni/cmd": "",
-
-		"pkg/filesource/lastgood":           "pkg/source/lastgood",
-		"internal/history":                  "pkg/history",
-		"internal/history/copies":           "pkg/history/copies",
-		"internal/mesh/meshapi":             "pkg/mesh/meshapi",
-		"internal/mesh/paths":               "pkg/mesh/peers",
-		"internal/mesh/peers":               "pkg/mesh/peers",
-		"internal/mesh/serviceplan":         "operator/mesh/services",
-		"internal/service/speaker/files":    "pkg/service/speaker",
-		"internal/service/speaker/plan":     "pkg/service/speaker",
-		"internal/service/speaker/rollcall": "speaker/gossip",
+	source := box.FormerSource(t, box.LastRelease(t))
+	for _, dir := range []string{
+		"cli/lab", "operator/mesh/services", "pkg/chained/owndrops", "pkg/endpoint", "pkg/history", "pkg/history/copies", "pkg/ipam",
+		"pkg/k8s", "pkg/k8s/v1alpha1", "pkg/mesh/meshapi", "pkg/mesh/peers", "pkg/node/routingmode", "pkg/policy/types", "pkg/proxy/wire",
+		"pkg/service/speaker", "pkg/sharing", "pkg/source/ingest", "pkg/source/lastgood", "pkg/types", "plugins/weir-cni/cmd", "speaker/gossip",
 	} {
-		kept := fields(box.Tree(t, cmp.Or(present, released)))
-		if released == "pkg/proxy/wire" {
-			kept = append(kept, "formerPrograms") // of a message to the proxy, which no file holds
-		}
-		assert.Subset(t, kept, fields(filepath.Join(source, released)), released)
+		assert.Subset(t, fields(box.Tree(t, dir)), fields(filepath.Join(source, dir)), dir)
 	}
 }

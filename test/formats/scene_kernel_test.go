@@ -2,6 +2,7 @@ package formats
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"flag"
@@ -76,12 +77,8 @@ func recordOrCompare(t *testing.T, folder string, files map[string][]byte) {
 		}
 	}
 
-	releases := box.Releases(t)
-	last := formats.Open(t, releases[len(releases)-1]).Sub(folder)
+	last := formats.Open(t, box.LastRelease(t)).Sub(folder)
 	for _, name := range last.Names("") {
-		if name == "run/state/proxy/names.json" { // answers.json has the same answers, and the last release reads that
-			continue
-		}
 		for _, field := range fieldsOf(t, name, last.Original(name)) {
 			assert.True(t, stored[field], "%s is no longer stored", field)
 		}
@@ -116,7 +113,7 @@ func programs(t *testing.T) string {
 	build := exec.CommandContext(t.Context(), "sh", "-ec", `cp "$1/real/weir" "$1/real/weir-agent" "$1/real/weir-proxy" "$1/weir-cni" "$0"
 		go build -buildvcs=false -o "$0/weir-operator" ./operator
 		go build -buildvcs=false -o "$0/weir-relay" ./relay
-		go build -buildvcs=false -o "$0/weir-speaker" ./cmd/weir-speaker`, bin, box.FormerBinaries(t, *release))
+		go build -buildvcs=false -o "$0/weir-speaker" ./speaker`, bin, box.FormerBinaries(t, *release))
 	build.Dir = box.FormerSource(t, *release)
 	box.Must(t, build)
 	return bin
@@ -128,6 +125,8 @@ type scene struct {
 	lab   *lab.Lab
 	node  *lab.Lab
 	files map[string][]byte
+
+	kubeconfig string // empty: that of the lab
 }
 
 // startScene runs "weir lab up" with the programs of a folder.
@@ -205,7 +204,7 @@ func (s *scene) askResolver() {
 }
 
 func (s *scene) kubectl(input string, args ...string) []byte {
-	return s.run(input, append([]string{apiserver.Program("kubectl"), "--kubeconfig", s.lab.Kubeconfig(), "--cache-dir", s.t.TempDir()}, args...)...)
+	return s.run(input, append([]string{apiserver.Program("kubectl"), "--kubeconfig", cmp.Or(s.kubeconfig, s.lab.Kubeconfig()), "--cache-dir", s.t.TempDir()}, args...)...)
 }
 
 func (s *scene) useOwnKinds() {

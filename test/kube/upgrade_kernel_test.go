@@ -40,7 +40,7 @@ func TestChainedRollbackAndUpgradeLoseNoProbe(t *testing.T) {
 
 func upgradeByHelm(t *testing.T, routing string) {
 	u := startLastRelease(t, extras{subnets: routing == "vxlan"}, routing)
-	values := map[string]string{"vxlan": "routing=vxlan"}[routing] // a stored value would hide a changed default
+	values := map[string]string{"native": "routing=native"}[routing] // a stored value would hide a changed default
 	u.install(fmt.Sprintf("helm install weir %q -n kube-system --set %q", u.chart, values))
 	defer u.check(rollbackChecks)
 	u.upgradeAndRollBack("image.pullPolicy=IfNotPresent") // without any value, Helm would reuse the former ones
@@ -62,8 +62,7 @@ type upgradeTrial struct {
 }
 
 func startLastRelease(t *testing.T, more extras, routing string) upgradeTrial {
-	releases := box.Releases(t)
-	return upgradeTrial{trial{day: startNodesWithRelease(t, true, more, releases[len(releases)-1])}, routing}
+	return upgradeTrial{trial{day: startNodesWithRelease(t, true, more, box.LastRelease(t))}, routing}
 }
 
 // install runs the command, and starts the load.

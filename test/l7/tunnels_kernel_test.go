@@ -50,8 +50,7 @@ func TestTunnelsMoveThroughThreeUpgrades(t *testing.T) {
 	require.NoError(t, exec.Command("cp", box.Binary(t, "weir-proxy"), binary).Run())
 
 	// The first build of a release may take longer than the deadlines of the tunnels.
-	releases := box.Releases(t)
-	released := filepath.Join(box.FormerBinaries(t, releases[len(releases)-1]), "real", "weir-proxy")
+	released := filepath.Join(box.FormerBinaries(t, box.LastRelease(t)), "real", "weir-proxy")
 
 	w := startNode(t, env.BPFRoot, "", policyOf("client", spec), "--proxy="+binary)
 	eventually(t, func() error { return http1.once(w.client.Netns, at(w.near, 0, portBoth), "ok") })

@@ -14,8 +14,7 @@ import (
 
 func TestUpgrade(t *testing.T) {
 	env := testutils.Kernel(t)
-	releases := box.Releases(t)
-	t.Run("from the last release", func(t *testing.T) { upgradeBothProcesses(t, env, releases[len(releases)-1]) })
+	t.Run("from the last release", func(t *testing.T) { upgradeBothProcesses(t, env, box.LastRelease(t)) })
 }
 
 func (w *world) upgrade(t *testing.T) {

@@ -18,8 +18,7 @@ import (
 
 // TestThePackage follows the command blocks of docs/kubernetes.md and docs/node.md.
 func TestThePackage(t *testing.T) {
-	releases := box.Releases(t)
-	commit := releases[len(releases)-1]
+	commit := box.LastRelease(t)
 	former := box.FormerBinaries(t, commit) // before the network is gone: Go may need to fetch modules
 	manual := t.TempDir()
 	inTree(t, `go run ./test/docs/manual "$0"; install/tool.sh nfpm`, manual)

@@ -139,10 +139,9 @@ func (k *linkedSite) killAgentsOfBGP() {
 }
 
 func TestEdgeUpgradeOfSpeakers(t *testing.T) {
-	releases := box.Releases(t)
 	released := filepath.Join(t.TempDir(), "weir-speaker")
-	build := exec.CommandContext(t.Context(), "go", "build", testmode.FormerBuildFlag, "-buildvcs=false", "-o", released, "./cmd/weir-speaker")
-	build.Dir = box.FormerSource(t, releases[len(releases)-1])
+	build := exec.CommandContext(t.Context(), "go", "build", testmode.FormerBuildFlag, "-buildvcs=false", "-o", released, "./speaker")
+	build.Dir = box.FormerSource(t, box.LastRelease(t))
 	box.Must(t, build)
 
 	k := startLinkedSite(t, testutils.Kernel(t, needsOfSpeakers()...))

@@ -159,8 +159,8 @@ func TestChangesOfModeBreakNoAllowedConnectionBetweenNodes(t *testing.T) {
 			}
 			pause := func() { time.Sleep(time.Second) }
 
-			releases, current := box.Releases(t), r.bin
-			r.bin = box.FormerBinaries(t, releases[len(releases)-1])
+			current := r.bin
+			r.bin = box.FormerBinaries(t, box.LastRelease(t))
 			r.startAgents()
 			r.bin = current
 			r.during("the upgrade", func() { r.roll(pause) })

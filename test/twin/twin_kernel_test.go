@@ -86,8 +86,7 @@ func TestNoApplicationCanTellWeirFromPlainLinux(t *testing.T) {
 }
 
 func TestFlowsThatTheLastReleaseOpenedSurviveTheUpgrade(t *testing.T) {
-	releases := box.Releases(t)
-	w := startTwin(t, box.FormerBinaries(t, releases[len(releases)-1]), "tunnel,native+kube-proxy")
+	w := startTwin(t, box.FormerBinaries(t, box.LastRelease(t)), "tunnel,native+kube-proxy")
 	var scenarios []*scenario
 	for _, transport := range []transport{tcp, connectedUDP} {
 		for i, kind := range []way{direct, clusterIP, nodePort1, nodePort2, loadBalancer, nodePort1, loadBalancer, hostPort} {

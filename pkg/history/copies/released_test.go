@@ -25,8 +25,10 @@ func TestReleasedObjectsAndTheirRecordsOpenWhole(t *testing.T) {
 			objects := formats.Objects[Object](f, name, Kind)
 			for i, text := range formats.Objects[json.RawMessage](f, name, Kind) {
 				formats.RequireWhole(t, text, objects[i])
-				if record := objects[i].Copy.Record; record != "" {
-					requireRecordWhole(t, record)
+				for _, record := range []string{objects[i].Copy.Record, objects[i].Spec.Inherited} {
+					if record != "" {
+						requireRecordWhole(t, record)
+					}
 				}
 			}
 		})

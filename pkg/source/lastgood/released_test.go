@@ -56,3 +56,15 @@ func TestEachCopyOfAReleasedJournalOpensWhole(t *testing.T) {
 		}
 	})
 }
+
+func TestEachReleasedMarkOfAnOutdatedIndexIsFound(t *testing.T) {
+	for _, mark := range []string{"data/policies.copy/sources.outdated", "run/state/sources.outdated"} {
+		formats.EachWith(t, "defaults/"+mark, func(t *testing.T, f formats.Fixture) {
+			require.NoError(t, os.Rename(f.Path("defaults/"+mark), f.Path(mark)))
+
+			s, err := Open(Config{Dir: f.Path("data"), StateDir: f.Path("run/state"), Logger: slog.New(slog.DiscardHandler)})
+			require.NoError(t, err)
+			require.True(t, s.Outdated())
+		})
+	}
+}

@@ -2,7 +2,7 @@
 //
 // testdata/COMMIT has what one node of the scene of test/formats stored: its directories data and
 // run, lab.json, an export of flows, the marks of its links, the keys of etcd and Weir's own
-// Kubernetes objects. Its folders mesh, egress, cluster and policies come from slower scenes, which have the tag soak.
+// Kubernetes objects. Its folders mesh, egress, cluster, policies and defaults come from slower scenes, which have the tag soak.
 // Each gives a copy to a test. After adding a commit to test/compat/releases.txt, write its folder as root:
 //
 //	go test -tags soak ./test/formats -run TestTheProgramsStore -release COMMIT
@@ -20,7 +20,7 @@
 //
 // The keys of WireGuard and of the speakers were made for the scene, and protect nothing. Tokens are removed.
 // No command writes the keys of mesh/repository/.weir.yaml, so the release has only read that file.
-// The scene itself has written egress/second-uplink/policy.yaml, which is the input for the listings beside it.
+// The scenes themselves have written defaults/namespaces.json, and egress/second-uplink/policy.yaml, which is the input for the listings beside it.
 // The folder of a release never changes. A new format needs a step in the scene that writes it.
 // testdata/history-1 belongs to no release: it is a made-up history of version 1, with widened rows and requests.
 // pkg/history/copies has a further sample of a WeirHistory, with many rows.

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -80,7 +81,7 @@ func (f Fixture) Path(name string) string { return filepath.Join(f.dir, name) }
 func (f Fixture) Names(pattern string) (names []string) {
 	matcher := regexp.MustCompile(pattern)
 	require.NoError(f.t, fs.WalkDir(os.DirFS(f.original), ".", func(name string, entry fs.DirEntry, err error) error {
-		if name == "mesh" || name == "egress" || name == "cluster" || name == "policies" {
+		if slices.Contains([]string{"cluster", "defaults", "egress", "mesh", "policies"}, name) {
 			return fs.SkipDir
 		}
 		if err == nil && !entry.IsDir() && matcher.MatchString(name) {

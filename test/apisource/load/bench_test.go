@@ -26,8 +26,7 @@ func milliseconds(d time.Duration) float64 { return d.Seconds() * 1000 }
 // BenchmarkChanges measures single changes as a cluster grows. It has fixed counts; run it with -benchtime=1x.
 func BenchmarkChanges(b *testing.B) {
 	c := startCluster(b)
-	releases := box.Releases(b)
-	release := releases[len(releases)-1]
+	release := box.LastRelease(b)
 	for _, pods := range []int{500, 5000, 20_000} {
 		b.Run(fmt.Sprint("pods=", pods), func(b *testing.B) {
 			c.grow(b, pods, false)
@@ -63,8 +62,7 @@ func BenchmarkRestart(b *testing.B) {
 	c := startCluster(b)
 	box.CreateCRDs(b, c.api, "*")
 	c.grow(b, 20_000, true)
-	releases := box.Releases(b)
-	for name, binaries := range map[string]string{"weir": "", "release": box.BuildFormer(b, releases[len(releases)-1])} {
+	for name, binaries := range map[string]string{"weir": "", "release": box.BuildFormer(b, box.LastRelease(b))} {
 		b.Run(name, func(b *testing.B) {
 			n := c.startNode(b, binaries, "--identity-store=crd")
 			b.ReportMetric(medianOf(3, 0, func() time.Duration {

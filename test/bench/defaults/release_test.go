@@ -10,8 +10,7 @@ import (
 
 // BenchmarkRelease has the last release, with equal values, as the baseline of each way.
 func BenchmarkRelease(b *testing.B) {
-	releases := box.Releases(b)
-	last := releases[len(releases)-1]
+	last := box.LastRelease(b)
 	versions := []version{
 		{box.Binary(b, "weir-agent"), box.Tree(b, "install/chart")},
 		{filepath.Join(box.BuildFormer(b, last), "real/weir-agent"), filepath.Join(box.FormerSource(b, last), "install/chart")},

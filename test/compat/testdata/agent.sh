@@ -29,6 +29,10 @@ json policy suggest history.jsonl --output-dir suggested --replace
 json policy suggest history.jsonl --output-dir grouped --group-namespaces kubernetes.io/metadata.name=shop
 json policy suggest history.jsonl --output-dir coarse --per-namespace
 json policy suggest history.jsonl --output-dir coarse -n shop --replace
+json policy suggest history.jsonl --output-dir trusting --per-namespace --trust shop/frontend
+json policy suggest history.jsonl --output-dir trusting --per-namespace --revoke shop/frontend
+json policy suggest history.jsonl --output-dir trusting --per-namespace --open-to-all shop/nothing
+record weir policy suggest history.jsonl --denied --for ops/scanner --to shop/api --dismiss
 record weir policy suggest history.jsonl --since 1h
 record weir policy suggest history.jsonl --denied --for ops/scanner
 record weir policy suggest history.jsonl --denied --for ops/scanner --to shop/api

@@ -1,0 +1,1 @@
+{"apiVersion":"cilium.io/v2","kind":"CiliumNetworkPolicy","metadata":{"namespace":"default","name":"closed","uid":"c36ace70-2f10-4e3b-a618-26dbd093b69f"},"spec":{"endpointSelector":{},"ingress":[{}]}}

@@ -1,0 +1,1 @@
+{"apiVersion":"networking.k8s.io/v1","kind":"NetworkPolicy","metadata":{"namespace":"default","name":"journaled","uid":"ccacbb8e-8357-48bc-8878-40654ba0e04a"},"spec":{"podSelector":{},"policyTypes":["Ingress"]}}

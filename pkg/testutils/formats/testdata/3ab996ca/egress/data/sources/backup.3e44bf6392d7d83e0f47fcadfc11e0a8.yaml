@@ -1,0 +1,1 @@
+{"apiVersion":"cilium.io/v2","kind":"CiliumEgressGatewayPolicy","metadata":{"name":"backup","uid":"2b05da46-0fcc-46a4-b7f5-5b58633124d0","annotations":{"weir.net/failover":"node"}},"spec":{"destinationCIDRs":["198.51.100.0/25"],"egressGateway":{"interface":"eth0","nodeSelector":{}},"selectors":[{"podSelector":{"matchLabels":{"app":"db"}}}]}}

@@ -1,0 +1,1 @@
+{"apiVersion":"cilium.io/v2","kind":"CiliumEgressGatewayPolicy","metadata":{"name":"bank","uid":"5764f1a7-72a6-4311-98c2-b1c880805283","annotations":{"weir.net/failover":"address"}},"spec":{"destinationCIDRs":["203.0.113.0/24"],"egressGateway":{"egressIP":"198.19.0.70","nodeSelector":{}},"selectors":[{"podSelector":{"matchLabels":{"app":"db"}}}]}}

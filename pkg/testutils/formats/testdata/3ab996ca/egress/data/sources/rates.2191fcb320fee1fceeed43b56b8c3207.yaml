@@ -1,0 +1,1 @@
+{"apiVersion":"cilium.io/v2","kind":"CiliumEgressGatewayPolicy","metadata":{"name":"rates","uid":"867a3afd-5e4b-4b96-b7c5-c5537fcb3e9b"},"spec":{"destinationCIDRs":["192.0.2.64/26"],"egressGateway":{"egressIP":"198.19.0.2","nodeSelector":{"matchLabels":{"kubernetes.io/hostname":"n2"}}},"excludedCIDRs":["192.0.2.96/28"],"selectors":[{"podSelector":{"matchLabels":{"app":"job"}}}]}}

@@ -1,0 +1,4 @@
+cluster-name: shop
+known-as: east
+peer:
+  west: ../west

@@ -1,0 +1,15 @@
+apiVersion: cilium.io/v2
+kind: CiliumNetworkPolicy
+metadata:
+  name: suggested-namespace
+  namespace: shop
+spec:
+  endpointSelector: {}
+  ingress:
+    # this namespace
+    - fromEndpoints:
+        - {}
+    # nodes: webhooks, proxies and hostNetwork
+    - fromEntities:
+        - remote-node
+        - kube-apiserver
