@@ -4,12 +4,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/pkg/flow/drop"
-	"github.com/weirnet/weir/pkg/maps/namesmap"
 	"github.com/weirnet/weir/pkg/maps/podnamesmap"
 )
 
 func followsNamesOfOnePod(s *proxied) {
-	names, out, now := s.coll.Maps[podnamesmap.Name], s.p(s.A, s.far), namesmap.Now()
+	names, out, now := s.coll.Maps[podnamesmap.Name], s.p(s.A, s.far), podnamesmap.Now()
 	key := podnamesmap.NewKey(uint16(s.a.id), s.a.ifindex, s.far)
 	put := func(k podnamesmap.Key, expires, usedUntil uint32) {
 		require.NoError(s.t, names.Put(k, podnamesmap.Entry{Identity: 500, Expires: expires, UsedUntil: usedUntil, Idle: 9000}))

@@ -13,7 +13,6 @@ import (
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/maps/flowmap"
 	"github.com/weirnet/weir/pkg/maps/lbmap"
-	"github.com/weirnet/weir/pkg/maps/namesmap"
 	"github.com/weirnet/weir/pkg/maps/podnamesmap"
 	"github.com/weirnet/weir/pkg/maps/proxymap"
 	"github.com/weirnet/weir/pkg/testutils"
@@ -146,7 +145,6 @@ func TestRedirects(t *testing.T) {
 				n.forget()
 				s := &proxied{balanced: &balanced{node: n, t: t, f: f, lb: lb, a: a, b: b, A: a.addr(f), B: b.addr(f), far: outside(f)}}
 				s.evict(flowmap.Name, anyKey)
-				s.evict(namesmap.Name, anyKey)
 				s.evict(podnamesmap.Name, anyKey)
 				s.listen()
 				s.policy(a, false, redirect(egress, 0, 300))
@@ -247,7 +245,7 @@ func dropsStrayAnswers(s *proxied) {
 	check(s.A, s.B)
 	check(s.A, s.far)
 
-	require.NoError(s.t, namesmap.New(s.coll.Maps[namesmap.Name]).Put(map[netip.Addr]namesmap.Entry{s.far: {Identity: 500, Expires: namesmap.Now() + 3600}}))
+	s.name(s.far, 500, 3600)
 	s.policy(s.a, false, redirect(egress, 500, 300))
 	check(s.A, s.far)
 	s.direct(s.answer("A")) // no L7 rule applies to this one
@@ -314,24 +312,27 @@ func proxiesServices(s *proxied) {
 	s.same(s.fromProxy(s.answer("SA")), actRedirect, s.p(frontend, s.A).tcp(80, 1000, "SA").frame(s.t))
 }
 
+// name gives an address the identity of its DNS names for the pod a. The programs' clock is coarse, so it ends a little earlier.
+func (s *proxied) name(a netip.Addr, identity, seconds uint32) {
+	entry := podnamesmap.Entry{Identity: identity, Expires: podnamesmap.Now() + seconds - 2}
+	require.NoError(s.t, s.coll.Maps[podnamesmap.Name].Put(podnamesmap.NewKey(uint16(s.a.id), s.a.ifindex, a), entry))
+}
+
 func followsNames(s *proxied) {
-	name := func(a netip.Addr, identity, seconds uint32) {
-		require.NoError(s.t, namesmap.New(s.coll.Maps[namesmap.Name]).Put(map[netip.Addr]namesmap.Entry{a: {Identity: identity, Expires: namesmap.Now() + seconds - 2}}))
-	}
 	allow := func(identity uint32) line {
 		return line{direction: egress, identity: identity, order: orderAllow, rule: 9}
 	}
 	out := s.p(s.A, s.far)
 	s.policy(s.a, true, allow(500), line{direction: ingress, identity: 500, order: orderAllow})
 	s.drops(out.tcp(1000, 443, "S"), drop.Policy)
-	name(s.far, 500, 3600)
-	name(s.B, 500, 3600)
+	s.name(s.far, 500, 3600)
+	s.name(s.B, 500, 3600)
 	s.drops(s.ask("S"), drop.Policy)                       // B21: a pod keeps its identity
 	s.drops(s.p(s.far, s.A).tcp(1, 443, "S"), drop.Policy) // and so does a client
 	require.EqualValues(s.t, 500, s.direct(out.tcp(1000, 443, "S")).events[0].DstIdentity)
 
 	for _, e := range [][2]uint32{{500, 0}, {501, 3600}} { // the name expires; another one gets the address
-		name(s.far, e[0], e[1])
+		s.name(s.far, e[0], e[1])
 		s.policy(s.a, true, allow(500))
 		s.direct(s.p(s.far, s.A).tcp(443, 1000, "A"))
 		s.drops(out.tcp(1001, 443, "S"), drop.Policy)
@@ -345,7 +346,7 @@ func followsNames(s *proxied) {
 	s.through(out.tcp(1002, 80, "S")) // the fast path would see the world
 	blocked := s.far.Prev()
 	s.know(netip.PrefixFrom(blocked, blocked.BitLen()).String(), 88, 88)
-	name(blocked, 501, 3600)
+	s.name(blocked, 501, 3600)
 	s.policy(s.a, true, allow(501), line{direction: egress, identity: 88, order: orderDeny, deny: true})
 	s.drops(s.p(s.A, blocked).tcp(1000, 443, "S"), drop.PolicyDeny)
 }

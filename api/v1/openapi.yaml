@@ -508,7 +508,7 @@ paths:
         - {name: engine, in: query, description: "The name of another plugin that enforces the NetworkPolicies too. A connection then needs its verdict as well.", schema: {type: string, x-go-type-skip-optional-pointer: false}}
         - {name: engineKind, in: query, description: "A further kind that this plugin enforces, such as ClusterNetworkPolicy.", schema: {type: array, items: {type: string}}}
         - {name: each, in: query, description: "Make a part of each connection, for a caller that asks the nodes of the other ends. The text of the whole is then only its first line, and each explanation has an outline.", schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
-        - {name: wording, in: query, description: "Word the text and the outline as weir why prints them to a pipe or to a terminal. These words may change. Agents of 0.7.0 ignore it.", schema: {type: string, pattern: "^(pipe|terminal)$", x-go-type-skip-optional-pointer: false}}
+        - {name: wording, in: query, description: "Word the text and the outline as weir why prints them to a pipe or to a terminal. These words may change.", schema: {type: string, pattern: "^(pipe|terminal)$", x-go-type-skip-optional-pointer: false}}
       responses:
         "200":
           description: The verdict and its reasons.

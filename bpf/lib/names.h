@@ -7,41 +7,28 @@
 #include "endpoint.h"
 #include "policy.h"
 
-/* The keys of both maps share their room on the stack, and their address. */
-union name_key {
-	struct pod_name_key pod;
-	struct endpoint_key node;
-};
-
 /* The entry of an address for a pod; NULL: none counts now. */
-static __always_inline struct pod_name *find_pod_name(union name_key *key, const __be32 *addr, __u8 family,
-						      const struct endpoint_config *pod, __u32 endpoint, __u32 now)
+static __always_inline struct pod_name *find_pod_name(const __be32 *addr, __u8 family, const struct endpoint_config *pod,
+						      __u32 endpoint, __u32 now)
 {
+	struct pod_name_key key;
 	struct pod_name *entry;
 
-	copy_address(key->pod.addr, addr);
-	key->pod.ifindex = pod->ifindex;
-	key->pod.endpoint = endpoint;
-	key->pod.family = family;
-	entry = bpf_map_lookup_elem(&weir_podnames, &key->pod);
+	copy_address(key.addr, addr);
+	key.ifindex = pod->ifindex;
+	key.endpoint = endpoint;
+	key.family = family;
+	entry = bpf_map_lookup_elem(&weir_podnames, &key);
 	return entry && (now < entry->expires || now < entry->used_until) ? entry : NULL;
 }
 
-/* The identity of the names that an address has for a pod; 0: it has none now. weir_names counts
- * for all pods. It has only the answers from before an upgrade, or those of an older proxy. */
+/* The identity of the names that an address has for a pod; 0: it has none now. */
 static __always_inline __u32 names_of(const __be32 *addr, __u8 family, const struct endpoint_config *pod, __u32 endpoint,
 				      __u32 now)
 {
-	union name_key key;
-	const struct pod_name *own = find_pod_name(&key, addr, family, pod, endpoint, now);
-	const struct names_entry *entry;
+	const struct pod_name *entry = find_pod_name(addr, family, pod, endpoint, now);
 
-	if (own)
-		return own->identity;
-	key.node.family = family;
-	__builtin_memset(key.node.pad, 0, sizeof(key.node.pad));
-	entry = bpf_map_lookup_elem(&weir_names, &key.node);
-	return entry && now < entry->expires ? entry->identity : 0;
+	return entry ? entry->identity : 0;
 }
 
 /* The same for the responder of the packet's flow, whose initiator is the endpoint. */
@@ -58,12 +45,11 @@ OUT_OF_LINE int prolong_names(const struct packet *p, __u32 endpoint, __u32 now)
 {
 	const struct endpoint_config *pod;
 	struct pod_name *entry;
-	union name_key key;
 
 	if (!p || !p->named)
 		return 0;
 	pod = lookup_config(endpoint);
-	entry = pod ? find_pod_name(&key, p->daddr, p->family, pod, endpoint, now) : NULL;
+	entry = pod ? find_pod_name(p->daddr, p->family, pod, endpoint, now) : NULL;
 	if (entry && entry->used_until < now + entry->idle)
 		entry->used_until = now + entry->idle;
 	return 0;

@@ -154,7 +154,7 @@ struct ct_entry {
 	__u32 egress_rule;
 	__u32 ingress_rule;
 	__u16 endpoint[2]; /* ids of initiator and responder, as a hint: compare the address; 0: not known, or no local endpoint */
-	__u32 named;       /* the responder's identity if it came from weir_names, else 0 */
+	__u32 named;       /* the responder's identity if it came from weir_podnames, else 0 */
 	__u32 opened;      /* seconds of CLOCK_MONOTONIC; 0: not known */
 	__u16 service;     /* 0 */
 	__u16 kinds;       /* 0 */
@@ -206,12 +206,6 @@ struct flow_row {
 	__u8 pad[2];
 };
 #define L7_EVERYTHING 0xffff /* the set that all requests match */
-
-/* weir_names: HASH, by struct endpoint_key. An address that the proxy saw in a DNS answer. */
-struct names_entry {
-	__u32 identity;
-	__u32 expires; /* seconds of CLOCK_MONOTONIC */
-};
 
 /* weir_frag: LRU_HASH. What a datagram's first fragment says of its transport
  * header. protocol is 0 for IPv6, whose fragments are matched without it. */

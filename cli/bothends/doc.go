@@ -5,8 +5,7 @@
 // answers. It then asks the other end's agent about each connection by its addresses, as a packet would arrive there.
 // That agent may be in another cluster of the mesh. The answers are joined as fields, and the text is printed last.
 //
-// Each agent words its own direction, in the wording that the request names. An agent of 0.7.0 ignores that, and its
-// words are printed as they are.
+// Each agent words its own direction, in the wording that the request names.
 //
 // "weir why" calls the package with clients from cli/kubeclient, and pkg/why answers on the nodes.
 //

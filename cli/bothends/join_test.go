@@ -56,15 +56,10 @@ func answerOf(d direction, verdict types.Verdict) target.Answer {
 	return a
 }
 
-// agentOf sends outlines, with texts that nobody can read. An older agent, of 0.7.0, ignores the parameter wording.
-func agentOf(t *testing.T, result target.Result, older bool) *client.Client {
+// agentOf sends outlines, with texts that nobody can read.
+func agentOf(t *testing.T, result target.Result) *client.Client {
 	return fakeAgent(t, func(r *http.Request) gen.Explanation {
-		var style whytext.Style
-		if !older {
-			style.Wording = whytext.Wording(r.FormValue("wording"))
-		}
-
-		e := target.Ungrouped(result, style)
+		e := target.Ungrouped(result, whytext.Style{Wording: whytext.Wording(r.FormValue("wording"))})
 		e.Text = "reworded"
 		for i := range e.Parts {
 			e.Parts[i].Text = "reworded"
@@ -79,11 +74,11 @@ func twoNodes(n1, n2 *client.Client) Cluster {
 	return Cluster{Agent: func(node string) (*client.Client, error) { return agents[node], nil }}
 }
 
-func TestTheWordsOfAnOlderAgentStayAsTheyAre(t *testing.T) {
+func TestBothAgentsAreAskedForTheWordsOfATerminal(t *testing.T) {
 	source := target.Result{Answers: []target.Answer{answerOf(egress, types.Deny)}}
 	source.Answers[0].To.JudgedOn = "n2"
 	destination := target.Result{Answers: []target.Answer{answerOf(ingress, types.Deny)}}
-	cluster := twoNodes(agentOf(t, source, false), agentOf(t, destination, true))
+	cluster := twoNodes(agentOf(t, source), agentOf(t, destination))
 
 	e, err := cluster.Explain(t.Context(), Question{Node: "n1", Request: client.Request{Wording: "terminal"}})
 	require.NoError(t, err)
@@ -91,7 +86,7 @@ func TestTheWordsOfAnOlderAgentStayAsTheyAre(t *testing.T) {
 	require.Equal(t, `t/a -> t/b 80/TCP: deny
   egress of t/a: denied by enforcement mode always, and no rule allows it
     would be allowed with a change (but the other end would still deny)
-  ingress of t/b: deny by enforcement mode always, and no rule allows it
+  ingress of t/b: denied by enforcement mode always, and no rule allows it
     would be allowed with a change (but the other end would still deny)
 `, e.Text)
 }
@@ -100,7 +95,7 @@ func TestAnAgentWithoutOutlinesGivesNoVerdict(t *testing.T) {
 	source := target.Result{Answers: []target.Answer{answerOf(egress, types.Allow)}}
 	source.Answers[0].To.JudgedOn = "n2"
 	ancient := fakeAgent(t, func(*http.Request) gen.Explanation { return gen.Explanation{Verdict: gen.VerdictAllow} })
-	cluster := twoNodes(agentOf(t, source, false), ancient)
+	cluster := twoNodes(agentOf(t, source), ancient)
 
 	e, err := cluster.Explain(t.Context(), Question{Node: "n1", Request: client.Request{Wording: "pipe"}})
 	require.NoError(t, err)
@@ -158,25 +153,20 @@ t/a -> t/b 80/TCP: allow
 		destination := target.Result{Answers: []target.Answer{answerOf(ingress, c.ingress)}}
 		want := strings.ReplaceAll(c.want, "RULE", types.RuleRef{Kind: types.KindModeAlways}.String())
 
-		for _, older := range []string{"none", "source", "destination"} {
-			agents := map[string]*client.Client{
-				"n1":   agentOf(t, source, older == "source"),
-				c.node: agentOf(t, destination, older == "destination"),
+		agents := map[string]*client.Client{"n1": agentOf(t, source), c.node: agentOf(t, destination)}
+		cluster := Cluster{Agent: func(node string) (*client.Client, error) {
+			if node == "n3" {
+				return nil, errors.New("it is away")
 			}
-			cluster := Cluster{Agent: func(node string) (*client.Client, error) {
-				if node == "n3" {
-					return nil, errors.New("it is away")
-				}
-				return agents[node], nil
-			}}
+			return agents[node], nil
+		}}
 
-			e, err := cluster.Explain(t.Context(), Question{Node: "n1"})
-			require.NoError(t, err)
-			require.Equal(t, want, e.Text, "%s; older agent: %s", name, older)
+		e, err := cluster.Explain(t.Context(), Question{Node: "n1"})
+		require.NoError(t, err)
+		require.Equal(t, want, e.Text, name)
 
-			printed, err := json.Marshal(e)
-			require.NoError(t, err)
-			require.NotContains(t, string(printed), "outline")
-		}
+		printed, err := json.Marshal(e)
+		require.NoError(t, err)
+		require.NotContains(t, string(printed), "outline")
 	}
 }

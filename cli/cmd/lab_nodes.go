@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/weirnet/weir/api/v1"
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/api/client"
 	"github.com/weirnet/weir/pkg/encryption"
@@ -54,7 +53,7 @@ func (o *labOptions) applyEncryption(flags *pflag.FlagSet) error {
 // hasHandshakes reports whether an agent encrypts all its paths, if it is to.
 func hasHandshakes(ctx context.Context, agent *client.Client) bool {
 	e, err := agent.Encryption(ctx)
-	return v1.CodeOf(err) == v1.CodeNotFound || err == nil && (!encryption.Mode(e.Mode).On() || !notEncrypted(e)) // an older agent lacks the route
+	return err == nil && (!encryption.Mode(e.Mode).On() || !notEncrypted(e))
 }
 
 // chooseStore finds the programs of the shared store. cfg.Agent must be set.

@@ -222,7 +222,7 @@ func (a Agents) agentPolicies(ctx context.Context) ([]k8s.Document, error) {
 
 	var all []k8s.Document
 	for _, p := range list.Policies {
-		if p.Yaml == "" { // as from an agent of 0.7.0
+		if p.Yaml == "" { // the list was too large with the texts
 			if p, err = policyWithText(ctx, agent, p.Id); err != nil {
 				return nil, err
 			}

@@ -21,12 +21,7 @@ func (p *Page) openWorkloads(w http.ResponseWriter, r *http.Request) {
 }
 
 func (p *Page) openCards(ctx context.Context, span string) ([]byte, error) {
-	// In the other order, a pod that starts in between would seem to have no policy.
 	endpoints, err := p.Source.ListEndpoints(ctx, &flowv1.ListEndpointsRequest{})
-	if err != nil {
-		return nil, err
-	}
-	policies, err := p.Source.ListPolicies(ctx, &flowv1.ListPoliciesRequest{})
 	if err != nil {
 		return nil, err
 	}
@@ -35,25 +30,13 @@ func (p *Page) openCards(ctx context.Context, span string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(map[string]any{"workloads": s.cardsOfPods(openPods(endpoints, policies))})
+	return json.Marshal(map[string]any{"workloads": s.cardsOfPods(openPods(endpoints))})
 }
 
-// openPods returns the pods that their agents call open. An agent of 0.7.0 does not say, so its pods are open if it
-// has listed its policies, and none isolates their ingress.
-func openPods(endpoints *flowv1.ListEndpointsResponse, policies *flowv1.ListPoliciesResponse) (pods []string) {
-	isolated := map[string]bool{}
-	for _, p := range policies.Policies {
-		if slices.Contains(p.Isolates, "ingress") {
-			for _, pod := range p.Pods {
-				isolated[pod] = true
-			}
-		}
-	}
-
-	for _, e := range endpoints.Endpoints {
-		isItsNode := func(node string) bool { return path.Base(node) == path.Base(e.Node) }
-		seemsOpen := e.Open == nil && !isolated[e.Name] && !slices.ContainsFunc(policies.UnavailableNodes, isItsNode)
-		if e.GetOpen() || seemsOpen {
+// openPods returns the pods that their agents call open.
+func openPods(list *flowv1.ListEndpointsResponse) (pods []string) {
+	for _, e := range list.Endpoints {
+		if e.GetOpen() {
 			pods = append(pods, e.Name)
 		}
 	}

@@ -3,7 +3,7 @@
 // # What
 //
 // An entry in a WeirEndpointSlice describes its pod. A Publisher writes a copy of every other Pod into slices
-// without a node: of pods that have no agent, an agent of 0.7.0 or one with another store, that use the network
+// without a node: of pods that have no agent or one with another store, that use the network
 // or ports of their node, that are pending or have ended, or whose entry is out of date.
 //
 // A copy has the facts of the Pod and no identity, because only an agent knows its label filter.

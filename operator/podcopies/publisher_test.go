@@ -131,7 +131,7 @@ func (c *cluster) setEntries(node string, pods ...*workload.Pod) {
 	c.store(node+"-0", sliceOf(node, pods...))
 }
 
-// setFormerEntry writes an entry as an agent of 0.7.0 does.
+// setFormerEntry writes an entry without a description.
 func (c *cluster) setFormerEntry(p *workload.Pod) {
 	s := sliceOf(p.Node, p)
 	s.Spec.Endpoints[0].Description = v1alpha1.Description{}

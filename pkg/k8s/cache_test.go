@@ -168,7 +168,6 @@ func TestCatchUpNeedsNoListIfTheWatchPassesTheVersion(t *testing.T) {
 	})
 }
 
-// The rights of release 0.7.0 let the operator list Pods, but not watch them.
 func TestACacheThatMayNotWatchListsOnceAMinute(t *testing.T) {
 	simulate(t, func(t *testing.T, f *fixture) {
 		f.unwatchable = true

@@ -11,7 +11,6 @@ import (
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
-	"github.com/weirnet/weir/pkg/maps/namesmap"
 	"github.com/weirnet/weir/pkg/maps/podnamesmap"
 )
 
@@ -49,15 +48,10 @@ func (h Host) SetUp(ctx context.Context) error {
 	return maps.Proxy.SetDevice(device)
 }
 
-// Lookup returns the identity that the kernel has for the DNS names of an address: for all
-// pods, or else for any one.
+// Lookup returns the identity that the kernel has for the DNS names of an address, for any one pod.
 func (h Host) Lookup(a netip.Addr) (identity.NumericIdentity, bool) {
 	if h.Maps.L7() == nil {
 		return 0, false
-	}
-	e, found := h.Maps.L7().Names.Get(a)
-	if found {
-		return identity.NumericIdentity(e.Identity), true
 	}
 	for endpoint := range uint16(lxcmap.MaxEndpoints) {
 		if h.Maps.Config.IfIndex(endpoint) == 0 {
@@ -78,10 +72,7 @@ func (h Host) LookupFor(endpoint uint16, a netip.Addr) (id identity.NumericIdent
 		return 0, expired
 	}
 	own, found := maps.PodNames.Get(podnamesmap.NewKey(endpoint, h.Maps.Config.IfIndex(endpoint), a))
-	if own.End() <= namesmap.Now() {
-		if e, nodeWide := maps.Names.Get(a); nodeWide || !found {
-			return identity.NumericIdentity(e.Identity), expired
-		}
+	if found && own.End() <= podnamesmap.Now() {
 		expired = time.Now().Add(time.Duration(own.End())*time.Second - bpf.FlowTime()).Truncate(time.Second)
 	}
 	return identity.NumericIdentity(own.Identity), expired

@@ -290,7 +290,6 @@ func (m *Manager) send(s *session) error {
 	request := m.asked
 	m.mu.Unlock()
 	policy := wire.Policy{Revision: request, Sets: m.cfg.Sets(), NameSets: m.cfg.Names.Sets(), DNS: m.cfg.DNS, LogQuery: m.cfg.LogQuery}
-	policy.PerPod = m.cfg.Trust != nil
 	reply, err := s.call(s.ctx, wire.Message{Policy: &policy})
 	if err != nil {
 		return err

@@ -282,7 +282,7 @@ func TestEachLimitIsShownOnceWhateverTheReleaseOfTheProxy(t *testing.T) {
 		sent, counted counts
 		warning       string
 	}{
-		"former": {counts{wire.Overloaded: 2, wire.LimitQueries: 2}, counts{wire.LimitQueries: 2},
+		"known": {counts{wire.LimitQueries: 2}, counts{wire.LimitQueries: 2},
 			"DNS queries were dropped because too many were in progress (2 since the proxy started)"},
 		"newer": {counts{"limit-x": 3}, counts{"limit-x": 3}, `the proxy has reached "limit-x" (3 since the proxy started)`},
 	} {

@@ -115,7 +115,6 @@ func (m *Manager) receive(s *session) {
 			if problems.counts == nil { // the proxy outlives its connections
 				problems.counts = message.Status.Reported
 			}
-			delete(message.Status.Problems, wire.Overloaded)
 			for problem, n := range message.Status.Problems {
 				for _, receive := range m.onProblem {
 					receive(problem, n-min(n, problems.counts[problem]))

@@ -3,14 +3,12 @@ package cmd
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
-	"github.com/weirnet/weir/pkg/maps/namesmap"
 	"github.com/weirnet/weir/pkg/maps/podnamesmap"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/proxy/wire"
@@ -22,7 +20,6 @@ import (
 type answerMaps struct {
 	endpoints *lxcmap.Config
 	ofPods    *podnamesmap.Map
-	ofNode    *namesmap.Map // which a proxy of 0.7.0 may have filled
 }
 
 // answersState is the content of answersFile.
@@ -34,9 +31,8 @@ type answersState struct {
 func (p *proxy) openAnswerMaps() error {
 	endpoints, endpointsErr := lxcmap.OpenConfig(p.root)
 	ofPods, podsErr := podnamesmap.Open(p.root)
-	ofNode, nodeErr := namesmap.Open(p.root)
-	p.kernel = answerMaps{endpoints, ofPods, ofNode}
-	return errors.Join(endpointsErr, podsErr, nodeErr)
+	p.kernel = answerMaps{endpoints, ofPods}
+	return errors.Join(endpointsErr, podsErr)
 }
 
 // loadAnswers opens the table as the former proxy left it. Without a stored policy the numbers
@@ -64,7 +60,7 @@ func (p *proxy) loadAnswers() error {
 func (p *proxy) openTable(policy wire.Policy) error {
 	config := podnames.Config{
 		Kernel:    p.kernel.ofPods,
-		Now:       namesmap.Now,
+		Now:       podnamesmap.Now,
 		IfIndex:   p.kernel.endpoints.IfIndex,
 		Flows:     p.namedFlows,
 		Want:      p.want,
@@ -88,7 +84,7 @@ func (p *proxy) openTable(policy wire.Policy) error {
 
 // namedFlows implements podnames.Config.Flows. It opens the tables each time, because an agent may replace them.
 func (p *proxy) namedFlows(visit func(endpoint uint16, to netip.Addr)) {
-	now := namesmap.Now()
+	now := podnamesmap.Now()
 	visitOpen := func(f ctmap.Flow) bool {
 		closed := f.InitiatorClosing && f.ResponderClosing
 		if f.Named != 0 && f.EgressRevision != 0 && f.Expires > now && !closed {
@@ -121,42 +117,29 @@ func (p *proxy) setNamePolicy(policy wire.Policy) error {
 	return p.openTable(policy)
 }
 
-func (p *proxy) setTrust(trust wire.Trust) error {
+func (p *proxy) setTrust(trust wire.Trust) {
 	p.applying.Lock()
 	defer p.applying.Unlock()
 
 	pods := p.pods.Load()
 	if pods == nil {
-		return nil
+		return
 	}
 	if pods.SetTrust(trust) {
 		p.saveNames()
 	}
-	if p.trusted {
-		return nil
+	if len(p.nodeWide) > 0 {
+		p.takeOverNodeWide(pods)
 	}
-
-	err := p.takeOverNodeWide(pods)
-	p.trusted = err == nil
-	return err
 }
 
-// takeOverNodeWide gives the answers that counted for the whole node to the pods that select them, and empties weir_names.
-func (p *proxy) takeOverNodeWide(pods *podnames.Table) error {
+// takeOverNodeWide gives the stored answers that counted for the whole node to the pods that select them.
+func (p *proxy) takeOverNodeWide(pods *podnames.Table) {
 	p.saving.Lock()
 	pods.Import(p.nodeWide)
 	p.nodeWide = nil
 	p.saving.Unlock()
 	p.saveNames()
-
-	entries, err := p.kernel.ofNode.Dump()
-	if err == nil && len(entries) > 0 {
-		err = p.kernel.ofNode.Delete(slices.Collect(maps.Keys(entries))...)
-	}
-	if err != nil {
-		return fmt.Errorf("close the addresses that count for all pods: %w", err)
-	}
-	return nil
 }
 
 // learn gives an answer to the table, or holds it until there is one.

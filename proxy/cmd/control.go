@@ -25,7 +25,7 @@ func (p *proxy) serveControl(conn *net.UnixConn) {
 	defer context.AfterFunc(p.active, func() { c.Close() })()
 	defer p.agent.CompareAndSwap(c, nil)
 	serial := p.controlConns.Add(1)
-	reply := wire.Message{Hello: &wire.Hello{Protocol: wire.Protocol, PID: os.Getpid(), Version: version.String(), Build: p.build, PerPod: true}}
+	reply := wire.Message{Hello: &wire.Hello{Protocol: wire.Protocol, PID: os.Getpid(), Version: version.String(), Build: p.build}}
 	for c.Send(reply) == nil {
 		m, err := c.Receive()
 		reply = wire.Message{ID: m.ID}
@@ -45,9 +45,10 @@ func (p *proxy) serveControl(conn *net.UnixConn) {
 		case m.ListExpired && pods != nil:
 			reply.Names = pods.Expired()
 		case m.Trust != nil:
-			if !p.whileActive(func() { reply.Ack = ackOf(p.setTrust(*m.Trust)) }) {
+			if !p.whileActive(func() { p.setTrust(*m.Trust) }) {
 				return
 			}
+			reply.Ack = ackOf(nil)
 		case m.Clean != "":
 			if !p.whileActive(func() { reply.Cleaned, err = p.clean(m.Clean) }) {
 				return

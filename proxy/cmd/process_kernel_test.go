@@ -18,7 +18,6 @@ import (
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/maps/flowmap"
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
-	"github.com/weirnet/weir/pkg/maps/namesmap"
 	"github.com/weirnet/weir/pkg/maps/podnamesmap"
 	"github.com/weirnet/weir/pkg/maps/proxymap"
 	"github.com/weirnet/weir/pkg/policy/types"
@@ -42,7 +41,6 @@ type node struct {
 	dir, socket, netns string
 	root               bpf.Root
 	names              *podnamesmap.Map
-	nodeWide           *namesmap.Map
 	chosen             *proxymap.Map
 	conn               *wire.Conn
 }
@@ -58,13 +56,10 @@ func newNode(t *testing.T, env *testutils.Env) *node {
 	endpoints, err := lxcmap.OpenOrCreateConfig(n.root)
 	require.NoError(t, err)
 	require.NoError(t, endpoints.Close())
-	n.nodeWide, err = namesmap.OpenOrCreate(n.root)
-	require.NoError(t, err)
 	n.names, err = podnamesmap.OpenOrCreate(n.root)
 	require.NoError(t, err)
 	n.chosen, err = proxymap.OpenOrCreate(n.root)
 	require.NoError(t, err)
-	t.Cleanup(func() { n.nodeWide.Close() })
 	t.Cleanup(func() { rows.Close(); n.names.Close(); n.chosen.Close(); os.RemoveAll(n.root.Path); os.RemoveAll(dir) })
 	return n
 }
@@ -201,24 +196,19 @@ func TestStoredAnswersOfTheWholeNodeGoToThePodsThatSelectThem(t *testing.T) {
 	boot, err := bpf.BootID()
 	require.NoError(t, err)
 	addr := netip.MustParseAddr("192.0.2.1")
-	expires := namesmap.Now() + 3600
+	expires := podnamesmap.Now() + 3600
 	former := &proxy{options: options{stateDir: n.dir}, log: slog.New(slog.DiscardHandler), boot: boot}
 	former.save(policyFile, withName.Policy)
-	former.save(namesFile, []podnames.NodeRecord{{Name: "a.test", Addr: addr, TTL: 3600, Seen: namesmap.Now(), Expires: expires}})
-	require.NoError(t, n.nodeWide.Put(map[netip.Addr]namesmap.Entry{addr: {Identity: 4, Expires: expires}}))
+	former.save(namesFile, []podnames.NodeRecord{{Name: "a.test", Addr: addr, TTL: 3600, Seen: podnamesmap.Now(), Expires: expires}})
 
 	n.start()
 	n.call(withName)
 	n.start() // the answers outlive a proxy that got no Trust
-	_, open := n.nodeWide.Get(addr)
-	require.True(t, open)
 
 	trust := wire.Trust{Clients: []wire.Client{{Endpoint: 1, Selectors: []types.NameMatch{"a.test"}}, {Endpoint: 2}}}
 	require.Empty(t, n.call(wire.Message{Trust: &trust}).Ack.Error)
 	require.Equal(t, 4, n.identity(1, addr))
 	require.Zero(t, n.identity(2, addr))
-	_, open = n.nodeWide.Get(addr)
-	require.False(t, open)
 }
 
 func TestTheStatusSaysWhichProblemsAFormerAgentHasGot(t *testing.T) {

@@ -78,8 +78,7 @@ type proxy struct {
 	kernel     answerMaps
 	pods       atomic.Pointer[podnames.Table] // nil until a policy is known
 	opened     chan struct{}                  // closed when pods is set
-	unopened   podnames.State                 // waits for that; applying guards it and trusted
-	trusted    bool                           // the first Trust has taken over nodeWide
+	unopened   podnames.State                 // waits for that; applying guards it
 	saving     sync.Mutex                     // guards answersFile
 	nodeWide   []podnames.NodeRecord          // changed only under both applying and saving
 	wantsTrust chan struct{}

@@ -85,16 +85,17 @@ func (c recordedCluster) pods() (pods []string) {
 func (c recordedCluster) ListEndpoints(context.Context, *flowv1.ListEndpointsRequest) (*flowv1.ListEndpointsResponse, error) {
 	list := &flowv1.ListEndpointsResponse{}
 	for _, pod := range c.pods() {
-		list.Endpoints = append(list.Endpoints, &flowv1.Endpoint{Name: pod})
+		list.Endpoints = append(list.Endpoints, &flowv1.Endpoint{Name: pod, Open: new(c.isOpen(pod))})
 	}
 	return list, nil
 }
 
+func (c recordedCluster) isOpen(pod string) bool {
+	return slices.ContainsFunc(c.open, func(prefix string) bool { return strings.HasPrefix(pod, prefix) })
+}
+
 func (c recordedCluster) ListPolicies(context.Context, *flowv1.ListPoliciesRequest) (*flowv1.ListPoliciesResponse, error) {
-	isOpen := func(pod string) bool {
-		return slices.ContainsFunc(c.open, func(prefix string) bool { return strings.HasPrefix(pod, prefix) })
-	}
-	policy := &flowv1.Policy{Isolates: []string{"ingress"}, Pods: slices.DeleteFunc(c.pods(), isOpen)}
+	policy := &flowv1.Policy{Isolates: []string{"ingress"}, Pods: slices.DeleteFunc(c.pods(), c.isOpen)}
 	return &flowv1.ListPoliciesResponse{Policies: []*flowv1.Policy{policy}}, nil
 }
 

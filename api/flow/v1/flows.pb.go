@@ -1613,7 +1613,7 @@ type Endpoint struct {
 	Addresses     []string               `protobuf:"bytes,6,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	Labels        []string               `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty"`
 	Stations      []*Station             `protobuf:"bytes,8,rep,name=stations,proto3" json:"stations,omitempty"`
-	Open          *bool                  `protobuf:"varint,9,opt,name=open,proto3,oneof" json:"open,omitempty"` // no policy isolates its ingress, or one admits all pods; agents up to 0.7.0 do not say
+	Open          *bool                  `protobuf:"varint,9,opt,name=open,proto3,oneof" json:"open,omitempty"` // no policy isolates its ingress, or one admits all pods
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

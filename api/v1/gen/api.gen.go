@@ -1937,7 +1937,7 @@ type GetWhyParams struct {
 	// Each Make a part of each connection, for a caller that asks the nodes of the other ends. The text of the whole is then only its first line, and each explanation has an outline.
 	Each *bool `form:"each,omitempty" json:"each,omitempty"`
 
-	// Wording Word the text and the outline as weir why prints them to a pipe or to a terminal. These words may change. Agents of 0.7.0 ignore it.
+	// Wording Word the text and the outline as weir why prints them to a pipe or to a terminal. These words may change.
 	Wording *string `form:"wording,omitempty" json:"wording,omitempty"`
 }
 

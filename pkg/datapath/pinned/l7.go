@@ -5,12 +5,12 @@ import (
 	"log/slog"
 
 	"github.com/cilium/ebpf"
+	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/maps/ctmap"
 	"github.com/weirnet/weir/pkg/maps/flowmap"
-	"github.com/weirnet/weir/pkg/maps/namesmap"
 	"github.com/weirnet/weir/pkg/maps/podnamesmap"
 	"github.com/weirnet/weir/pkg/maps/policymap"
 	"github.com/weirnet/weir/pkg/maps/proxymap"
@@ -22,15 +22,13 @@ const mostRows = 65536 + 16384
 
 // L7Maps are the maps that a node gets with its first L7 rule.
 type L7Maps struct {
-	Rows  *flowmap.Map
-	Names *namesmap.Map
-	Proxy *proxymap.Map
-
+	Rows     *flowmap.Map
+	Proxy    *proxymap.Map
 	PodNames *podnamesmap.Map
 }
 
 func l7Pins() []string {
-	return []string{flowmap.Name, namesmap.Name, podnamesmap.Name, proxymap.DeviceName, proxymap.ListenersName}
+	return []string{flowmap.Name, podnamesmap.Name, proxymap.DeviceName, proxymap.ListenersName}
 }
 
 // L7 returns those maps, or nil if the node has none.
@@ -41,22 +39,34 @@ func (m *Maps) OpenL7(root bpf.Root) (l *L7Maps, err error) {
 	if l = m.L7(); l != nil {
 		return l, nil
 	}
+	if err := pinNodeNames(root); err != nil {
+		return nil, err
+	}
+
 	l = &L7Maps{}
 	if l.Rows, err = flowmap.OpenOrCreate(root, min(m.connections, mostRows)); err != nil {
 		return nil, err
 	}
-	if l.Names, err = namesmap.OpenOrCreate(root); err != nil {
+	if l.PodNames, err = podnamesmap.OpenOrCreate(root); err != nil {
 		return nil, errors.Join(err, l.Rows.Close())
 	}
-	if l.PodNames, err = podnamesmap.OpenOrCreate(root); err != nil {
-		return nil, errors.Join(err, l.Rows.Close(), l.Names.Close())
-	}
 	if l.Proxy, err = proxymap.OpenOrCreate(root); err != nil { // last: the proxy waits for it
-		return nil, errors.Join(err, l.Rows.Close(), l.Names.Close(), l.PodNames.Close())
+		return nil, errors.Join(err, l.Rows.Close(), l.PodNames.Close())
 	}
-	m.closers = append(m.closers, l.Rows, l.Names, l.PodNames, l.Proxy)
+	m.closers = append(m.closers, l.Rows, l.PodNames, l.Proxy)
 	m.l7.Store(l)
 	return l, nil
+}
+
+// pinNodeNames pins the empty map weir_names. Nothing uses it, but the proxy of 0.8.0 does not start without it.
+func pinNodeNames(root bpf.Root) error {
+	const name = "weir_names"
+	spec := &ebpf.MapSpec{Name: name, Type: ebpf.Hash, KeySize: 20, ValueSize: 8, MaxEntries: 65536, Flags: unix.BPF_F_NO_PREALLOC}
+	m, err := bpf.OpenOrCreate(spec, root.Map(name))
+	if err != nil {
+		return err
+	}
+	return m.Close()
 }
 
 // Named returns the maps by their names in C; none if l is nil.
@@ -65,7 +75,7 @@ func (l *L7Maps) Named() map[string]*ebpf.Map {
 		return nil
 	}
 	all := l.Proxy.Named()
-	all[flowmap.Name], all[namesmap.Name] = l.Rows.Map(), l.Names.Map()
+	all[flowmap.Name] = l.Rows.Map()
 	all[podnamesmap.Name] = l.PodNames.Map()
 	return all
 }
@@ -90,13 +100,9 @@ func (m *Maps) NamesInUse() (map[identity.NumericIdentity]bool, error) {
 	if m.L7() == nil {
 		return used, nil
 	}
-	addresses, err := m.L7().Names.Dump()
-	for _, e := range addresses {
+	err := bpf.Each(m.L7().PodNames.Map(), func(_ podnamesmap.Key, e podnamesmap.Entry) {
 		used[identity.NumericIdentity(e.Identity)] = true
-	}
-	err = errors.Join(err, bpf.Each(m.L7().PodNames.Map(), func(_ podnamesmap.Key, e podnamesmap.Entry) {
-		used[identity.NumericIdentity(e.Identity)] = true
-	}))
+	})
 	note := func(f ctmap.Flow) bool { used[identity.NumericIdentity(f.Named)] = true; return true }
 	err = errors.Join(err, m.CT4.Each(note), m.CT6.Each(note))
 	delete(used, 0)

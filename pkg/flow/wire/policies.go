@@ -7,7 +7,7 @@ import (
 	"github.com/weirnet/weir/api/flow/v1"
 )
 
-// AllPolicies is the Detail of a ListPoliciesRequest that asks for every text. An agent of 0.7.0 sends none.
+// AllPolicies is the Detail of a ListPoliciesRequest that asks for every text.
 const AllPolicies = "*"
 
 // JoinPolicies joins the entries of one policy object, which come from its several specs or

@@ -5,7 +5,7 @@
 //
 // # Neighbours
 //
-// proxy/podnames writes the map. bpf/lib/names.h reads it before weir_names, and prolongs
+// proxy/podnames writes the map. bpf/lib/names.h reads it, and prolongs
 // an entry at each new flow. The agent reads it to explain drops.
 //
 // # Rules

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"sync"
+	"time"
 
 	"github.com/cilium/ebpf"
 	"golang.org/x/sys/unix"
@@ -40,7 +42,7 @@ func NewKey(endpoint uint16, ifindex uint32, addr netip.Addr) Key {
 // Address returns the outside address.
 func (k Key) Address() netip.Addr { return bpf.Addr(uint8(k.Family), k.Addr) }
 
-// Entry is struct pod_name. Times are seconds on the clock of namesmap.Now.
+// Entry is struct pod_name. Times are seconds on the clock of Now.
 type Entry struct {
 	Identity       uint32
 	Expires        uint32
@@ -53,6 +55,12 @@ type Entry struct {
 
 // End returns the time from which the entry no longer counts.
 func (e Entry) End() uint32 { return max(e.Expires, e.UsedUntil) }
+
+// Now returns the seconds of CLOCK_MONOTONIC.
+func Now() uint32 { return uint32(time.Since(clockStart()).Seconds()) }
+
+// clockStart is the zero of CLOCK_MONOTONIC. Package time reads that clock without a system call.
+var clockStart = sync.OnceValue(func() time.Time { return time.Now().Add(-bpf.FlowTime()) })
 
 // Map is weir_podnames. It is safe for concurrent use.
 type Map struct{ m *ebpf.Map }

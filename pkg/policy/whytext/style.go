@@ -5,7 +5,7 @@ type Wording string
 
 // Wordings.
 const (
-	JSON     Wording = ""         // the member text, which cannot change because a CLI of 0.7.0 reads it
+	JSON     Wording = ""         // the member text, whose words stay like all JSON
 	Pipe     Wording = "pipe"     // each direction begins with "allow" or "deny", which scripts search for
 	Terminal Wording = "terminal" // each direction begins with "allowed" or "denied"
 )

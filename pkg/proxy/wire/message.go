@@ -52,8 +52,6 @@ type Hello struct {
 	PID      int    `json:"pid"` // in the proxy's own pid namespace
 	Version  string `json:"version"`
 	Build    string `json:"build,omitempty"` // the value of --build
-	// PerPod is always set. An agent of 0.7.0 sends no Trust without it.
-	PerPod bool `json:"perPod,omitempty"`
 }
 
 // Policy is the whole configuration of the proxy. It replaces the one before.
@@ -64,7 +62,7 @@ type Policy struct {
 	DNS      DNSConfig                     `json:"dns"`
 	// LogQuery keeps the query string in the path of an Access.
 	LogQuery bool `json:"logQuery,omitempty"`
-	// PerPod says that the agent sends Trust. In a stored policy it says that the answers are stored for each pod.
+	// PerPod says, in a stored policy, that the answers are stored for each pod.
 	PerPod bool `json:"perPod,omitempty"`
 }
 
@@ -92,7 +90,7 @@ type Ack struct {
 // Status holds the proxy's gauges, and its problems since it started.
 type Status struct {
 	Connections int `json:"connections"` // open TCP connections of clients
-	Addresses   int `json:"addresses"`   // in weir_names and weir_podnames
+	Addresses   int `json:"addresses"`   // in weir_podnames
 	// AcceptsAtOnce says why the proxy cannot wait for a server before it accepts a connection.
 	AcceptsAtOnce string `json:"acceptsAtOnce,omitempty"`
 	// Problems counts events by Problem.
@@ -107,7 +105,6 @@ type Problem string
 // The problems.
 const (
 	LogLost        Problem = "log-lost"        // an access record found the queue full
-	Overloaded     Problem = "overloaded"      // from a proxy of 0.7.0: the sum of its shared limits, which the agent ignores
 	OutOfMemory    Problem = "out-of-memory"   // an HTTP connection was closed at the memory limit
 	DrainCut       Problem = "drain-cut"       // a tunnel or request outlasted the drain of a former proxy
 	UnknownFlow    Problem = "unknown-flow"    // the kernel had evicted the row of a flow
@@ -115,7 +112,7 @@ const (
 	DNSMalformed   Problem = "dns-malformed"   // a message could not be parsed
 	NamesLate      Problem = "names-late"      // an answer left before the kernel knew its addresses
 	NamesFull      Problem = "names-full"      // an address was not learned because of a limit
-	NamesExpired   Problem = "names-expired"   // an address left weir_names; this is normal
+	NamesExpired   Problem = "names-expired"   // an address left weir_podnames; this is normal
 	NamesUntrusted Problem = "names-untrusted" // a selected name came from a server that may not teach
 	StateUnsaved   Problem = "state-unsaved"   // a state file could not be written
 )
@@ -124,7 +121,7 @@ const (
 type Name struct {
 	Name     string        `json:"name"` // lower case, no dot at the end
 	Addr     netip.Addr    `json:"addr"`
-	Identity uint32        `json:"identity,omitempty"` // of Addr in weir_names; 0: not there
+	Identity uint32        `json:"identity,omitempty"` // of Addr in weir_podnames; 0: not there
 	TTL      time.Duration `json:"ttl"`                // as the server gave it
 	Seen     time.Time     `json:"seen"`
 	Expires  time.Time     `json:"expires"`

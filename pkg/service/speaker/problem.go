@@ -38,7 +38,7 @@ func (p *Plan) warn(problem Problem) {
 	p.Problems = append(p.Problems, problem)
 }
 
-// withFields returns the problem of each warning. A speaker of 0.7.0 writes the warnings of its plan without fields,
+// withFields returns the problem of each warning. The files of 0.7.0 and earlier have warnings without fields,
 // so the whole text is their subject.
 func withFields(warnings []string, problems []Problem) (all []Problem) {
 	byText := map[string]Problem{}
