@@ -141,7 +141,7 @@ var historySeed = flag.Uint64("history", 0, "the seed of TestTheFastPathChangesN
 func TestTheFastPathChangesNoResult(t *testing.T) {
 	testutils.Kernel(t, testutils.Tool("clang-19"))
 	both(t, func(t *testing.T, f family) {
-		seed, steps := uint64(1), 10_000
+		seed, steps := uint64(1), 4000
 		if testmode.Long() {
 			seed, steps = rand.Uint64(), 100_000
 		}

@@ -71,17 +71,26 @@ func compile(dir, source, header string) ([]byte, error) {
 
 func objectOf(t testing.TB, shape string) *ebpf.CollectionSpec {
 	t.Helper()
-	object, err := objects[shape]()
+	spec, err := readObject(shape)
 	if err != nil {
 		t.Fatalf("compile shape %s: %v", shape, err)
 	}
+	return spec
+}
+
+// readObject returns the object of a shape, with small tables.
+func readObject(shape string) (*ebpf.CollectionSpec, error) {
+	object, err := objects[shape]()
+	if err != nil {
+		return nil, err
+	}
 	spec, err := ebpf.LoadCollectionSpecFromReader(bytes.NewReader(object))
 	if err != nil {
-		t.Fatal(err)
+		return nil, err
 	}
 	spec.Maps["weir_ct4"].MaxEntries, spec.Maps["weir_ct6"].MaxEntries = 1024, 1024
 	spec.Maps["weir_events"].MaxEntries = ringSize
-	return spec
+	return spec, nil
 }
 
 const ringSize = 1 << 17
@@ -120,28 +129,21 @@ type node struct {
 // bodies are the programs of the program array, by slot.
 var bodies = []string{"weir_from_body", "weir_to_body", "weir_from_fast4", "weir_from_fast6", "weir_to_tunnel"}
 
-// newNode loads the bodies and fills the program array.
+// newNode takes loaded bodies and fills the program array.
 func newNode(t testing.TB, shape string) *node {
 	t.Helper()
 	n := &node{t: t, spec: objectOf(t, shape)}
-	spec := n.spec.Copy()
-	delete(spec.Programs, "weir_from_container")
-	delete(spec.Programs, "weir_to_container")
-	delete(spec.Maps, ".rodata.config")
-	spec.Variables = nil
-	coll, err := ebpf.NewCollection(spec)
-	if err != nil {
-		t.Fatalf("load the bodies: %+v", err)
-	}
-	n.coll = coll
-	t.Cleanup(coll.Close)
+	n.takeBodies(shape)
 	for slot, name := range bodies {
-		n.put("weir_calls", uint32(slot), coll.Programs[name])
+		n.put("weir_calls", uint32(slot), n.coll.Programs[name])
 	}
-	if n.events, err = ringbuf.NewReader(coll.Maps["weir_events"]); err != nil {
+	var err error
+	if n.events, err = ringbuf.NewReader(n.coll.Maps["weir_events"]); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { n.events.Close() })
+	n.drain() // those of an earlier test
+	n.answers = nil
 	n.makeBackups()
 	return n
 }

@@ -180,7 +180,7 @@ func (c cluster) streams(friend, foe, server *lab.AttachedPod) (stop func()) {
 	ctx, cancel := context.WithCancel(c.Context())
 	var senders sync.WaitGroup
 	var sent atomic.Int64
-	begun, gap := time.Now(), size(20*time.Millisecond, time.Millisecond)
+	begun, gap := time.Now(), testmode.Size(20*time.Millisecond, time.Millisecond)
 	for family := range 2 {
 		allowed, denied, in, other, buf := listen(friend, family), listen(foe, family), listen(server, family), listen(server, family), make([]byte, 1)
 		senders.Go(func() {

@@ -25,7 +25,6 @@ import (
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/sharing/store/storetest"
 	"github.com/weirnet/weir/pkg/testutils"
-	"github.com/weirnet/weir/pkg/testutils/testmode"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
@@ -38,14 +37,6 @@ const (
 	pods     = "/api/v1/namespaces/default/pods"
 	policies = "/apis/cilium.io/v2/namespaces/default/ciliumnetworkpolicies"
 )
-
-// size chooses between the short and the long form.
-func size[T any](short, full T) T {
-	if testmode.Long() {
-		return full
-	}
-	return short
-}
 
 // cluster is an API server with the chart, whose rights all operators and agents have.
 type cluster struct {

@@ -42,7 +42,7 @@ func TestOwnKindsOnARealAPIServer(t *testing.T) {
 	c.step("G20 an agent writes only for its own node", cluster.admission)
 	c.step("T22 an agent does not use an older CRD", cluster.olderSchema)
 	c.step("the contract of a store", func(c cluster) {
-		storetest.Run(c.T, storetest.Backend{Sets: size(12, 200),
+		storetest.Run(c.T, storetest.Backend{Sets: testmode.Size(12, 200),
 			Open: func(t *testing.T, node string) store.Store { return cluster{c.Server, t, c.netns, c.admin}.store(node) },
 			Wipe: func(*testing.T) { c.wipe() }})
 	})
@@ -288,7 +288,7 @@ func (c cluster) collection() {
 	require.Contains(c, g.passes(c, 0, 6), "WeirClaim identity-501")
 
 	g.passes(c, 0, 6, 0, 6, 0, 6) // the set "other" goes too
-	for range size(3, 100) {
+	for range testmode.Size(3, 100) {
 		c.must("DELETE", nodes+"/n2", "")
 		require.Empty(c, g.passes(c, 1))
 		c.must("POST", nodes, "metadata: {name: n2}")
@@ -315,7 +315,7 @@ func (c cluster) collection() {
 	require.Equal(c, []string{"WeirClaim podcidr-10.1.2.0-25", "WeirClaim podcidr-fd00-0001-0000-0002-0000-0000-0000-0000-64"}, g.passes(c, 0, 1, 0, 1))
 }
 
-// The chart of release 0.7.0 lets the operator only list most of these kinds.
+// A role that an administrator has written may let the operator only list these kinds.
 func (c cluster) collectionWithoutWatches() {
 	const rbac = "/apis/rbac.authorization.k8s.io/v1/"
 	c.must("POST", rbac+"clusterroles", `{metadata: {name: former}, rules: [{verbs: [list], apiGroups: [""], resources: [pods, nodes]},
@@ -381,7 +381,7 @@ func (c cluster) churn() {
 		for _, path := range m.objects {
 			m.uids = append(m.uids, uid(path))
 		}
-		if members = append(members, m); len(members) > size(2, 20) {
+		if members = append(members, m); len(members) > testmode.Size(2, 20) {
 			old := members[1] // the first one stays to the end
 			members = append(members[:1], members[2:]...)
 			old.Stop()
@@ -391,7 +391,7 @@ func (c cluster) churn() {
 		c.nothingIsDouble()
 		nothingInUseIsGone()
 	}
-	for joined < 4 || time.Since(begun) < size(0, 10*time.Minute) {
+	for joined < 4 || time.Since(begun) < testmode.Size(0, 10*time.Minute) {
 		turn()
 	}
 	c.await(own+"weirnodes/churn1", `"NotFound"`)

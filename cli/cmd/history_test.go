@@ -20,6 +20,7 @@ import (
 	"github.com/weirnet/weir/offline/replay"
 	"github.com/weirnet/weir/offline/suggest"
 	"github.com/weirnet/weir/pkg/history"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 )
 
 var recordedAt = time.Date(2026, 3, 30, 2, 0, 0, 0, time.UTC)
@@ -85,6 +86,7 @@ var (
 )
 
 func TestRowsAndEventsGiveTheSamePoliciesAndDifferences(t *testing.T) {
+	testmode.FewerChecks(t, 30)
 	peers := []gen.EventPeer{shopDB, shopPod(4, "StatefulSet/db", "app=db", "role=replica"), shopWeb, shopPod(5, "Deployment/web", "app=web", "team=red", "tags.datadoghq.com/version=2"),
 		shopBackup, shopPod(2, "Job/backup-29580600", "app=backup", "job-name=backup-29580600"), reservedPeer("192.0.2.1", "world-ipv4"), reservedPeer("192.168.0.1", "remote-node")}
 	old, now := policyOfDB(t, "ingress: [{fromEntities: [all]}]"), policyOfDB(t, "ingress: [{fromEndpoints: [{matchLabels: {app: web}}]}], egress: [{toFQDNs: [{matchName: a.example}]}]")

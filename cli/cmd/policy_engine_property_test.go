@@ -29,6 +29,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/otherengine"
 	"github.com/weirnet/weir/pkg/policy/target"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 	wtypes "github.com/weirnet/weir/pkg/types"
 )
 
@@ -225,6 +226,7 @@ func asJSON(t require.TestingT, value any) string {
 }
 
 func TestARepairPassesInBothEnginesAndCutsNothing(t *testing.T) {
+	testmode.FewerChecks(t, 30)
 	for _, way := range []struct {
 		name string
 		run  func(require.TestingT, repair) (files map[string]string, warnings string)

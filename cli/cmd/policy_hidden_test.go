@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 )
 
 // randomObjects draws from few labels, so that selectors overlap.
@@ -62,7 +64,8 @@ func TestWhatTheFullClusterOpensAPartialOneReportsOrCallsUncertain(t *testing.T)
 	const denyAll = "{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: deny, namespace: one}, spec: {podSelector: {}, policyTypes: [Ingress, Egress]}}\n---\n"
 	t.Chdir(t.TempDir())
 	var opening, onlyUncertain, certain int
-	for seed := range uint64(200) {
+	seeds := testmode.Size(60, 200)
+	for seed := range uint64(seeds) {
 		r := randomObjects{rand.New(rand.NewPCG(seed, 0))}
 		full, partial, policies := "", remoteRelease, r.oneOf("", denyAll, denyAll)
 		for i := range 6 {
@@ -90,5 +93,5 @@ func TestWhatTheFullClusterOpensAPartialOneReportsOrCallsUncertain(t *testing.T)
 	}
 	t.Logf("%d changes open, %d of them without a verdict in the partial cluster; %d changes leave no doubt", opening, onlyUncertain, certain)
 	require.Positive(t, onlyUncertain)
-	require.Greater(t, certain, 20, "not every change is called uncertain")
+	require.Greater(t, certain, seeds/10, "not every change is called uncertain")
 }

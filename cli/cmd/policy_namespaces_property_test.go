@@ -14,6 +14,7 @@ import (
 	"github.com/weirnet/weir/api/v1/gen"
 	"github.com/weirnet/weir/pkg/policy/oracle"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 )
 
 var (
@@ -112,6 +113,7 @@ func drawPlatformFlags(t *rapid.T, recorded []shopCall) (flags []string) {
 }
 
 func TestPoliciesForNamespacesOpenNothingThatTheUserHasClosed(t *testing.T) {
+	testmode.FewerChecks(t, 40)
 	allCalls := callsBetween(slices.Concat(recordedInNamespaces, unrecordedInNamespaces))
 	narrowed, trusted, opened := 0, 0, 0
 

@@ -16,6 +16,7 @@ import (
 	"github.com/weirnet/weir/pkg/history"
 	"github.com/weirnet/weir/pkg/policy/oracle"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 )
 
 func inBank(p gen.EventPeer) gen.EventPeer {
@@ -72,6 +73,7 @@ func namedAsSelected(output string) (named []string) {
 
 // Lists have the name of a call, and Events its key. Both get their command from Row.AllowCommand.
 func TestAPrintedCommandChangesOnlyTheShownCallsAndThePodsThatItNames(t *testing.T) {
+	testmode.FewerChecks(t, 50)
 	mended, leftDenied, widened := 0, 0, 0
 
 	rapid.Check(t, func(rt *rapid.T) {

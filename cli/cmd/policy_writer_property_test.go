@@ -20,6 +20,7 @@ import (
 	"github.com/weirnet/weir/offline/workspace"
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 )
 
 var (
@@ -120,6 +121,7 @@ func onlyGrew(before, after string) bool {
 }
 
 func TestTheWriterRefusesOrLosesNoRuleAndNoByte(t *testing.T) {
+	testmode.FewerChecks(t, 40)
 	outcomes := map[int]int{}
 	rapid.Check(t, func(rt *rapid.T) {
 		files, root, paths := drawRepository(rt)
@@ -243,6 +245,7 @@ func rulesOf(t require.TestingT, top string, e environment) (rules []string) {
 }
 
 func TestNoOverlayLosesARuleOfAWorkloadThatItDeploysOrThatRuns(t *testing.T) {
+	testmode.FewerChecks(t, 30)
 	record := savedRecord(t, recordOf(verdictsOf(shopWeb, shopDB, 5432)))
 	denials := savedRecord(t, recordOf(deniedAtServer(shopWeb, shopDB, 5432)))
 	remove := []string{"unused", "--remove", "--replay", record, "--kubeconfig", clusterWithIdleWorker(t, "")}

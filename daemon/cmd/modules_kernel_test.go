@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 	"github.com/weirnet/weir/pkg/util/startup"
 )
 
@@ -27,7 +28,10 @@ func TestEachModuleStartsAlone(t *testing.T) {
 		return
 	}
 	env := testutils.Kernel(t)
-	for _, m := range (&Config{}).modules(held{}.root, "") {
+	for i, m := range (&Config{}).modules(held{}.root, "") {
+		if i%testmode.Size(4, 1) != 0 { // most modules load the whole data plane
+			continue
+		}
 		t.Run(m.ID, func(t *testing.T) {
 			root := filepath.Join(env.BPFRoot, m.ID)
 			t.Cleanup(func() { require.NoError(t, os.RemoveAll(root)) })

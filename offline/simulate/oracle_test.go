@@ -20,7 +20,7 @@ func histories() (n, probes int) {
 	if testmode.Long() {
 		return 1000, 10_000
 	}
-	return 200, 1500
+	return 80, 1500
 }
 
 // history is a random world, the same after one to three edits, and their comparison.

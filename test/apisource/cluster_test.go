@@ -55,14 +55,6 @@ func addrs(texts ...string) (out []netip.Addr) {
 	return out
 }
 
-// size chooses between the short and the long form.
-func size[T any](short, full T) T {
-	if testmode.Long() {
-		return full
-	}
-	return short
-}
-
 // cluster is two nodes and their API server. All checks and crashes are on n1.
 type cluster struct {
 	t      *testing.T

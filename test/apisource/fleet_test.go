@@ -21,6 +21,7 @@ import (
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/k8s"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 	"github.com/weirnet/weir/test/box"
 	"github.com/weirnet/weir/test/kube/apiserver"
 )
@@ -108,7 +109,7 @@ type fleet struct {
 
 // newFleet leaves the operator down, and the agents stopped without any state.
 func newFleet(t *testing.T, env *testutils.Env) *fleet {
-	specs, seed := lab.NodeSpecs(4), size(1, uint64(time.Now().UnixNano()))
+	specs, seed := lab.NodeSpecs(4), testmode.Size(1, uint64(time.Now().UnixNano()))
 	if text := os.Getenv("RAPID_SEED"); text != "" {
 		_, err := fmt.Sscan(text, &seed)
 		require.NoError(t, err)

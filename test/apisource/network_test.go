@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 )
 
 const serverAddr = "127.0.0.1:6443"
@@ -66,7 +67,7 @@ func (c *cluster) send(streams ...stream) (stop func()) {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var senders sync.WaitGroup
 	var sent atomic.Int64
-	begun, gap := time.Now(), size(10*time.Millisecond, time.Millisecond)
+	begun, gap := time.Now(), testmode.Size(10*time.Millisecond, time.Millisecond)
 	for _, s := range streams {
 		if s.via == nil {
 			s.via = s.to.Addresses

@@ -131,10 +131,10 @@ func TestNoVerdictChangesWhilePodsComeFromSlices(t *testing.T) {
 	f.awaitScope(true)
 
 	faults := []func(){f.killAnAgent, f.toggleOperator, f.delayWatches, f.deleteSlices, f.changeStore()}
-	for range size(2, 8) {
+	for range testmode.Size(2, 8) {
 		for _, i := range f.random.Perm(len(faults)) {
 			faults[i]()
-			time.Sleep(time.Duration(f.random.Int64N(int64(size(2*time.Second, 5*time.Second)))))
+			time.Sleep(time.Duration(f.random.Int64N(int64(testmode.Size(2*time.Second, 5*time.Second)))))
 		}
 	}
 

@@ -131,7 +131,7 @@ func (c *cluster) chosenAddresses() {
 }
 
 func (c *cluster) slowServer() {
-	c.delay.Store(int64(size(300*time.Millisecond, 2*time.Second)))
+	c.delay.Store(int64(testmode.Size(300*time.Millisecond, 2*time.Second)))
 	defer c.delay.Store(0)
 	c.crash(c.n1)
 	c.awaitCurrent()
@@ -253,7 +253,7 @@ func (c *cluster) prefixMoves() {
 }
 
 func (c *cluster) outage() {
-	ctx, half := c.t.Context(), size(0, 150*time.Second)
+	ctx, half := c.t.Context(), testmode.Size(0, 150*time.Second)
 	p := c.run(c.n1, "restless", "friend", "")
 	unknown, err := c.n2.PreparePod(lab.Pod{Namespace: "default", Name: "unknown", UID: "1"})
 	require.NoError(c.t, err)
@@ -338,7 +338,7 @@ func (c *cluster) otherPrefixes() {
 
 // largeCluster adds pods to n1 and to nine nodes without an agent. Five pods share a role.
 func (c *cluster) largeCluster() {
-	perNode := size(5, 100)
+	perNode := testmode.Size(5, 100)
 	role := func(i int) string { return fmt.Sprint("role-", i%(2*perNode)) }
 	for i := range perNode {
 		c.run(c.n1, fmt.Sprint("n1-", i), role(i), "")

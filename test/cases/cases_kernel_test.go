@@ -19,6 +19,7 @@ import (
 	"github.com/weirnet/weir/pkg/maps/lxcmap"
 	"github.com/weirnet/weir/pkg/policy/types"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 	wtypes "github.com/weirnet/weir/pkg/types"
 	"github.com/weirnet/weir/test/dataplane"
 )
@@ -34,11 +35,12 @@ const batch = 1500
 func TestEveryCellByTheKernel(t *testing.T) {
 	env := testutils.Kernel(t, testutils.Tool("clang-19"))
 	set := load(t)
+	cases := sample(set.Cases)
 	k := &kernel{Node: dataplane.Open(t, env.BPFRoot), at: map[netip.Addr]*place{}}
 	prepared := make(chan *script, 4)
 	go func() { // what must come out is found while the kernel runs what came before
 		defer close(prepared)
-		for _, c := range set.Cases {
+		for _, c := range cases {
 			s := write(set.Worlds[c.World], c)
 			select {
 			case prepared <- s:
@@ -68,8 +70,8 @@ func TestEveryCellByTheKernel(t *testing.T) {
 	if len(failed) > 0 {
 		t.Errorf("%d cases fail: %s", len(failed), strings.Join(failed, " "))
 	}
-	if played != 873 || cells != 918444 {
-		t.Errorf("%d cases with %d cells were played, want 873 with 918444", played, cells)
+	if want := testmode.Size([2]int{252, 258564}, [2]int{873, 918444}); want != [2]int{played, cells} {
+		t.Errorf("%d cases with %d cells were played, want %d with %d", played, cells, want[0], want[1])
 	}
 }
 
@@ -325,4 +327,14 @@ func (k *kernel) compare(sim *simulate.Cluster, s *shot) error {
 		return fmt.Errorf("want %c, the events say %c: %+v", s.Want, got, s.told)
 	}
 	return nil
+}
+
+// sample leaves out three of four generated cases in the short form.
+func sample(all []casefile.Case) (cases []casefile.Case) {
+	for i, c := range all {
+		if testmode.Long() || i%4 == 0 || c.Suite == SuiteHandCilium || c.Suite == SuiteConformance {
+			cases = append(cases, c)
+		}
+	}
+	return cases
 }

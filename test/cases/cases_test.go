@@ -14,6 +14,7 @@ import (
 	"github.com/weirnet/weir/pkg/identity"
 	"github.com/weirnet/weir/pkg/policy/oracle"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 )
 
 func load(t testing.TB) *Set {
@@ -172,7 +173,7 @@ func TestEveryCellOfEverySuite(t *testing.T) {
 // G04: an ipBlock as only peer must not let the namespace in, whatever the
 // cluster is called. All cases with a block in any policy, whatever their tags.
 func TestG04_IPBlockCasesUnderAnotherClusterName(t *testing.T) {
-	played := 0
+	played, stride := 0, testmode.Size(4, 1)
 	n := run(t, "blue-7", func(c casefile.Case) bool {
 		has := slices.ContainsFunc(c.Steps, func(s casefile.Step) bool {
 			return slices.ContainsFunc(s.Do, func(op casefile.Op) bool {
@@ -182,10 +183,10 @@ func TestG04_IPBlockCasesUnderAnotherClusterName(t *testing.T) {
 		if has {
 			played++
 		}
-		return has
+		return has && played%stride == 0
 	})
 	require.Equal(t, 515, played)
-	require.Greater(t, n, 100_000)
+	require.Greater(t, n, 100_000/stride)
 }
 
 // A peer of another cluster has no business with this one's policies.

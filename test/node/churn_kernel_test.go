@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 	"github.com/weirnet/weir/test/box"
 )
 
@@ -37,7 +38,7 @@ func TestB52ChurnOfTwoNodesLeavesNothing(t *testing.T) {
 			t.Fatalf("an idle node holds %v", before[i])
 		}
 	}
-	for round := range times(3, 5) {
+	for round := range testmode.Size(3, 5) {
 		var g errgroup.Group
 		for _, b := range boxes {
 			pods := prepareAll(t, b, "churn", churned)

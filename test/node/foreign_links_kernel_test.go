@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 	"github.com/weirnet/weir/test/box"
 )
 
@@ -45,7 +46,7 @@ func TestAnAgentStartsWhileOtherSoftwareCreatesAndDeletesLinks(t *testing.T) {
 		assert.NoError(t, churn.Wait())
 		t.Logf("%d veths came and went", created)
 	}()
-	for range times(12, 100) {
+	for range testmode.Size(12, 100) {
 		require.NoError(t, b.StopAgent())
 		restart(t, b)
 	}

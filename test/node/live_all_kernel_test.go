@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirnet/weir/offline/casefile"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 	"github.com/weirnet/weir/test/cases"
 )
 
@@ -45,7 +46,7 @@ func TestLowestCasesByLivePackets(t *testing.T) {
 		start := time.Now()
 		w := startFullWorld(t, env, name, set.Worlds[name])
 		for i, c := range byWorld[name] {
-			if i%times(4, 1) != 0 {
+			if i%testmode.Size(4, 1) != 0 {
 				continue
 			}
 			n, wrong := w.play(c)
@@ -59,7 +60,7 @@ func TestLowestCasesByLivePackets(t *testing.T) {
 		t.Logf("world %s: %d cases in %s", name, len(byWorld[name]), time.Since(start).Round(time.Second))
 	}
 	t.Logf("%d cases, %d steps, %d cells; %d cases fail: %v", played, steps, cells, len(failed), failed)
-	if chosen("") && played < times(60, 240) {
-		t.Errorf("%d cases were played, want %d beside the 60", played, times(60, 240))
+	if chosen("") && played < testmode.Size(60, 240) {
+		t.Errorf("%d cases were played, want %d beside the 60", played, testmode.Size(60, 240))
 	}
 }

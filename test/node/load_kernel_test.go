@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 	"github.com/weirnet/weir/test/box"
 )
 
@@ -50,7 +51,7 @@ func atOnce(n int, pods []*lab.AttachedPod, fn func(*lab.AttachedPod) error) (fa
 // endpoints build again fails no ADD.
 func TestN22AddsSucceedWhileAPolicyChangesAllTheTime(t *testing.T) {
 	env := testutils.Kernel(t)
-	n := times(60, 250)
+	n := testmode.Size(60, 250)
 	b := uniquePods(t, env.BPFRoot, n)
 	var mu sync.Mutex
 	begun := 0
@@ -72,7 +73,7 @@ func TestN22AddsSucceedWhileAPolicyChangesAllTheTime(t *testing.T) {
 // the time to wait for the next agent.
 func TestN23AddsSucceedWhileTheAgentIsKilledAgainAndAgain(t *testing.T) {
 	env := testutils.Kernel(t)
-	n, kills := times(60, 300), times(4, 20)
+	n, kills := testmode.Size(60, 300), testmode.Size(4, 20)
 	b := uniquePods(t, env.BPFRoot, n)
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)

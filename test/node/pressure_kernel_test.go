@@ -110,7 +110,7 @@ func TestB50PodsWithUniqueLabelsLeaveNothing(t *testing.T) {
 	client, stranger := j.Add(lab.Pod{Namespace: "x", Name: "client"}), j.Add(lab.Pod{Namespace: "x", Name: "stranger"})
 	residents := []*lab.AttachedPod{web, client, stranger}
 
-	rounds := times(4, 20000/size)
+	rounds := testmode.Size(4, 20000/size)
 	samples := map[string][]float64{}
 	for round := range rounds {
 		j.next()
@@ -120,7 +120,7 @@ func TestB50PodsWithUniqueLabelsLeaveNothing(t *testing.T) {
 		ids, err := j.Agent.Identities(t.Context(), nil)
 		require.NoError(t, err)
 		require.Len(t, ids, before["identities"]+len(residents)+size, "round %d", round)
-		logged := round%times(1, 20) == 0
+		logged := round%testmode.Size(1, 20) == 0
 		if logged {
 			t.Logf("%d ADDs took %s; medians of the stations: %v", size, took.Round(time.Millisecond), j.stations())
 		}

@@ -124,7 +124,7 @@ func TestAFilteredLabelComesAndGoesWithoutAWrongPacket(t *testing.T) {
 	restart(t, b)
 	check("after the upgrade", "pod")
 	keys := []string{podNameKey, "pod"}
-	for _, key := range slices.Repeat(keys, times(2, 30)) {
+	for _, key := range slices.Repeat(keys, testmode.Size(2, 30)) {
 		b.Write("p.yaml", policies(key))
 		check("while the agent runs", key)
 	}
@@ -134,7 +134,7 @@ func TestAFilteredLabelComesAndGoesWithoutAWrongPacket(t *testing.T) {
 		restart(t, b)
 		check("changed while the agent was stopped", key)
 	}
-	for i, key := range slices.Repeat(keys, times(1, 20)) {
+	for i, key := range slices.Repeat(keys, testmode.Size(1, 20)) {
 		before := endpointOf(t, b, db).Identity.ID
 		b.Write("p.yaml", policies(key))
 		for limit := time.Now().Add(time.Minute); endpointOf(t, b, db).Identity.ID == before; { // without a pause, to hit the move
@@ -179,7 +179,7 @@ func TestAFilteredLabelKeepsThePortNamesOfRemotePods(t *testing.T) {
 	var allowed, denied datagrams
 	allowed.start(ctx, t, &senders, near.Netns, to.Netns, netip.AddrPortFrom(far.Addresses[0], 7000))
 	denied.start(ctx, t, &senders, near.Netns, to.Netns, netip.AddrPortFrom(far.Addresses[0], 7001))
-	for _, key := range slices.Repeat([]string{podNameKey, "pod"}, times(10, 100)) {
+	for _, key := range slices.Repeat([]string{podNameKey, "pod"}, testmode.Size(10, 100)) {
 		b.Write("p.yaml", policy(key))
 		b.Settle()
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 )
 
 func TestLongFlowsLiveThroughKillsAndDeniedOnesNeverStart(t *testing.T) {
@@ -201,7 +202,7 @@ func TestB38AKilledAddAndADelLeaveNothing(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
-	killed, rounds := 0, times(30, 300)
+	killed, rounds := 0, testmode.Size(30, 300)
 	for i := range rounds {
 		name, wait := "churn", time.Duration(random.IntN(50))*time.Millisecond
 		if i%30 == 0 { // the agent waits two seconds for a Pod object, so this ADD is slow

@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 	"github.com/weirnet/weir/test/box"
 )
 
@@ -143,7 +144,7 @@ func TestN03ANodeIsTheSameAfterManyRestarts(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
-	n := times(40, 600)
+	n := testmode.Size(40, 600)
 	for i := range n {
 		restart(random.IntN(2))
 		if i%100 == 99 {

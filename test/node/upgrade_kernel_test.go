@@ -10,6 +10,7 @@ import (
 	"github.com/weirnet/weir/pkg/bpf"
 	"github.com/weirnet/weir/pkg/datapath/pinned"
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 	"github.com/weirnet/weir/test/box"
 )
 
@@ -17,8 +18,7 @@ import (
 // only policies of the API restrict; then back to nothing by the clean-up.
 func TestUpgradeFromTheFormerVersionLosesAndOpensNothing(t *testing.T) {
 	env := testutils.Kernel(t)
-	releases := box.Releases(t)
-	release := releases[len(releases)-1]
+	release := box.LastRelease(t)
 	b, web, client, stranger := twentyOf(t, env.BPFRoot, box.FormerBinaries(t, release))
 	layout, err := pinned.PinnedLayout(bpf.Root{Path: b.Record.BPFRoot})
 	require.NoError(t, err)
@@ -33,7 +33,7 @@ func TestUpgradeFromTheFormerVersionLosesAndOpensNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.Record.Agent, b.Record.Plugin = box.Binary(t, "weir-agent"), box.Binary(t, "weir-cni")
-	for range times(2, 10) {
+	for range testmode.Size(2, 10) {
 		restart(t, b)
 		b.Eventually("all endpoints ready", allReady(t, b, 20))
 		expect(t, b, "after the upgrade", web, client, stranger)

@@ -39,13 +39,6 @@ const (
 	patience       = 10 * time.Minute
 )
 
-func size[T any](short, long T) T {
-	if testmode.Long() {
-		return long
-	}
-	return short
-}
-
 // simulation is a cluster of two real nodes and many simulated ones.
 type simulation struct {
 	*box.Cluster
@@ -62,7 +55,7 @@ type fakeNode struct {
 }
 
 func TestWithEtcd(t *testing.T) {
-	s := start(t, testutils.Kernel(t, apiserver.Needs("nft", "curl")...), size(10, 1000), apiserver.Program("etcd"))
+	s := start(t, testutils.Kernel(t, apiserver.Needs("nft", "curl")...), testmode.Size(10, 1000), apiserver.Program("etcd"))
 	urls := []string{"unix://" + filepath.Join(s.Dir(), lab.EtcdSocket)}
 	for _, n := range s.nodes {
 		one, err := kvstore.New(kvstore.Config{Access: kvstore.Access{Endpoints: urls}, Node: n.Name, Logger: slog.New(slog.DiscardHandler), Lease: time.Hour})
@@ -82,7 +75,7 @@ func TestWithEtcd(t *testing.T) {
 }
 
 func TestWithTheAPIServer(t *testing.T) {
-	s := start(t, testutils.Kernel(t, apiserver.Needs("nft", "curl")...), size(10, 200), "")
+	s := start(t, testutils.Kernel(t, apiserver.Needs("nft", "curl")...), testmode.Size(10, 200), "")
 	api := apiserver.Start(t, apiserver.Options{Netns: string(s.Node()), Addr: netip.MustParseAddr("198.19.0.254"), Flags: []string{"--endpoint-reconciler-type=none"}})
 	box.CreateCRDs(t, api, "*")
 	for _, b := range s.Boxes {
@@ -148,7 +141,7 @@ func (s *simulation) publish(n *fakeNode) error {
 
 // fill publishes all pods, and waits until the first real agent has them in its kernel.
 func (s *simulation) fill() {
-	pods := size(20, 100)
+	pods := testmode.Size(20, 100)
 	before, began := s.settled(), time.Now()
 	var g errgroup.Group
 	g.SetLimit(16)
@@ -177,7 +170,7 @@ func (s *simulation) fill() {
 	after := s.settled()
 	s.Logf("%d nodes published %.0f pods in %.1f s. An agent took %.1f s of CPU for them; RSS %.0f MiB",
 		len(s.nodes), addresses, took.Seconds(), after.cpu-before.cpu, after.rss/(1<<20))
-	if size(false, true) { // else garbage outweighs the addresses
+	if testmode.Size(false, true) { // else garbage outweighs the addresses
 		s.Logf("live heap: %.0f B for each address (aim 600)", (after.heap-before.heap)/addresses)
 	}
 }
@@ -204,7 +197,7 @@ func (s *simulation) churn() float64 {
 			}
 		})
 	}
-	times := s.timeNewPods(size(5, 200))
+	times := s.timeNewPods(testmode.Size(5, 200))
 	after, seconds, count := s.read(), time.Since(began).Seconds(), float64(changes.Load()+2*int64(len(times)))
 	s.Logf("%.0f changes a second: an agent takes %.1f %% of a core; RSS %.0f MiB", count/seconds, 100*(after.cpu-before.cpu)/seconds, after.rss/(1<<20))
 	if received := after.received - before.received; s.Record.Etcd == "" {
@@ -237,6 +230,6 @@ func (s *simulation) read() (f figures) {
 
 // settled is like read. In the long form it waits until the agent has collected its garbage.
 func (s *simulation) settled() figures {
-	time.Sleep(size(0, 25*time.Second))
+	time.Sleep(testmode.Size(0, 25*time.Second))
 	return s.read()
 }

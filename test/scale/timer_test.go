@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/cli/lab"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 )
 
 // timerCommand makes the test binary time new pods. That needs a process of its own: one that
@@ -73,7 +74,7 @@ func runTimer(dir, count string) error {
 		if times[i], err = timeNewPod(node, "first", server, patience); err != nil {
 			return err
 		}
-		time.Sleep(size(0, 100*time.Millisecond))
+		time.Sleep(testmode.Size(0, 100*time.Millisecond))
 	}
 	return json.NewEncoder(os.Stdout).Encode(times)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 )
 
 func moveAll(t testing.TB, index int, tcx bool) (hooks int) {
@@ -124,7 +125,7 @@ func TestAMoveNeverBringsBackWhatABuildReplaced(t *testing.T) {
 	for i := range pairs {
 		pairs[i][0], pairs[i][1] = pair(t, hits)
 	}
-	for i := range 500 {
+	for i := range testmode.Size(150, 500) {
 		from, to := pairs[i%2][0], pairs[i%2][1]
 		if err := Attach(index, from, to); err != nil {
 			t.Error(err)

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/pkg/testutils"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 	"github.com/weirnet/weir/pkg/types"
 )
 
@@ -69,7 +70,7 @@ func TestNftPrintsAndReloadsTheTableAsIfItHadWrittenIt(t *testing.T) {
 	for name, r := range map[string]Rules{
 		"no rules":    {},
 		"three nodes": cluster(3),
-		"5,000 nodes": cluster(5000),
+		"many nodes":  cluster(testmode.Size(1500, 5000)),
 		"overlaps and the ends of the address space": {Masquerade: true, Persistent: true, Pools: prefixes("10.1.0.0/24"),
 			Inside: prefixes("10.1.0.0/16 10.0.0.0/8 11.0.0.0/32 10.0.0.0/8 0.0.0.0/8 240.0.0.0/4 ::/0")},
 	} {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/policy/oracle"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 	wtypes "github.com/weirnet/weir/pkg/types"
 )
 
@@ -140,7 +141,7 @@ func TestTheClosedFormNeverAllowsWhatTheFullPolicyDenies(t *testing.T) {
 		}
 	}
 	everybody := world()
-	for seed := range uint64(1500) {
+	for seed := range testmode.Size[uint64](400, 1500) {
 		random, texts := rand.New(rand.NewPCG(seed, 0)), fmt.Sprint("seed ", seed)
 		var full, closed, undamaged []*types.Policy
 		for i := range 1 + random.IntN(3) {

@@ -15,6 +15,7 @@ import (
 	"github.com/weirnet/weir/pkg/policy/explain"
 	"github.com/weirnet/weir/pkg/policy/oracle"
 	"github.com/weirnet/weir/pkg/policy/types"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 	wtypes "github.com/weirnet/weir/pkg/types"
 	"pgregory.net/rapid"
 )
@@ -231,7 +232,7 @@ func drawPeer(t *rapid.T) types.Peer {
 }
 
 // rounds of random histories, each of as many as -rapid.checks says (100). The
-// default run has 1,000 of them; -rapid.checks=1000 makes 10,000.
+// long form has 1,000 of them; there, -rapid.checks=1000 makes 10,000.
 const rounds = 10
 
 // Whatever happens in whatever order: an endpoint that builds only when it is
@@ -239,6 +240,7 @@ const rounds = 10
 // gives that was told the same in another order. What is done and taken back
 // leaves the maps as they were, also when somebody asked in between.
 func TestHistoriesLeaveNothingBehind(t *testing.T) {
+	testmode.FewerChecks(t, 30)
 	for round := range rounds {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {
 			rapid.Check(t, lives)

@@ -22,6 +22,7 @@ import (
 	"github.com/weirnet/weir/pkg/source/kinds"
 	"github.com/weirnet/weir/pkg/source/manifest"
 	"github.com/weirnet/weir/pkg/source/objects"
+	"github.com/weirnet/weir/pkg/testutils/testmode"
 	"github.com/weirnet/weir/pkg/workload"
 	"github.com/weirnet/weir/pkg/workload/tables"
 )
@@ -122,7 +123,7 @@ func rowsByKey[T any](rows *tables.Tables, table statedb.Table[*T], key func(*T)
 }
 
 func TestIncrementalResultsEqualTheFullMergeAfterEveryStep(t *testing.T) {
-	for seed := range uint64(18) {
+	for seed := range testmode.Size[uint64](6, 18) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		s, repo, rows, dir := newSource(t)
 		now, m := time.Now(), &keyedMirror{texts: map[string]string{}}
