@@ -72,7 +72,7 @@ UNIT_PACKAGES = $(if $(filter linux,$(shell $(GO) env GOOS)),$$($(GO) list ./...
 .PHONY: help deps debs build cross demo lab test soak bench image kube test-kube test-chained test-encryption conformance conformance-mcs day lint generate
 .PHONY: package go fresh race kernels machines small-machines
 .PHONY: soak-node soak-cluster soak-packages soak-builds soak-why soak-l7 soak-modes test-metallb fuzz
-.PHONY: twin unit unit-race vet-portable e2e e2e-deps check release bpffs build-debs test-debs npm objects node-binaries kube-node soak-parts
+.PHONY: twin unit unit-race vet-portable e2e e2e-ci e2e-deps check release bpffs build-debs test-debs npm objects node-binaries kube-node soak-parts
 .DEFAULT_GOAL := help
 
 help: # list the targets
@@ -163,8 +163,11 @@ e2e-deps: go bpffs $(if $(filter $(SUBJECT),$(WITH_NPM)),npm)
 	@$(if $(filter $(SUBJECT),$(WITHOUT_KUBE)),,test/kube/programs.sh)
 endif
 
-e2e: e2e-deps build ## the end-to-end tests; SUBJECT=services and RUN=REGEXP choose some (root)
+e2e: e2e-deps build ## all end-to-end tests; SUBJECT=services and RUN=REGEXP choose some (root)
 	@$(GO) run ./test/run -run '$(value RUN)' $(E2E_TESTS)
+
+e2e-ci: deps build # the end-to-end tests that test/run/ci.txt lists (root)
+	@$(GO) run ./test/run -slow 20s -suite=ci
 
 check: lint unit # lint, and the unit tests
 
@@ -172,9 +175,9 @@ race: RACE = -race
 race: deps build # the tests of PACKAGES (default: all) with the race detector; it stays in bin/ until the next build (root)
 	@GORACE=atexit_sleep_ms=0 $(GO) run ./test/run -race $(PACKAGES)
 
-SOAK_PARTS := soak-node soak-cluster soak-packages soak-builds soak-l7 soak-modes soak-why twin test-kube test-newest day
+SOAK_PARTS := e2e soak-node soak-cluster soak-packages soak-builds soak-l7 soak-modes soak-why twin test-kube test-newest day
 SOAK_PARTS += conformance conformance-mcs test-chained test-encryption test-mesh test-edge test-egress test-ui test-metallb
-SOAK_PARTS += unit-race kernels machines neighbours test-publish fresh
+SOAK_PARTS += vet-portable kernels machines neighbours test-publish fresh
 LONG_TESTS = WEIR_SOAK=1 WEIR_KERNEL_TESTS=1 $(GO) test -tags soak -skip "^Test(MetalLB|Edge)" -count=1 -p 1 -timeout 4h
 
 soak: ## the long tests, for many hours; SOAK_PARTS chooses some (root)
@@ -182,7 +185,7 @@ soak: ## the long tests, for many hours; SOAK_PARTS chooses some (root)
 
 soak-parts: # list the parts of the soak: on a terminal with their descriptions, and otherwise as one line
 	@if [ ! -t 1 ]; then echo $(SOAK_PARTS); exit; fi; \
-	for target in $(SOAK_PARTS); do sed -nE "s/^($$target):.* # /\1\t/p" $(MAKEFILE_LIST); done | expand -t 17
+	for target in $(SOAK_PARTS); do sed -nE "s/^($$target):.* ##? /\1\t/p" $(MAKEFILE_LIST); done | expand -t 17
 
 soak-node: deps build # the long tests of one node: hundreds of restarts and of pods, and an upgrade from each release (root)
 	@test/kube/programs.sh prometheus
@@ -194,7 +197,8 @@ soak-cluster: deps build kube # the long tests of several nodes and clusters (ro
 	@$(LONG_TESTS) -run "RareCombinations|ChangesOfMode|TheUsualRules" ./test/twin
 
 soak-packages: deps build # the long tests of single packages, and their properties with new seeds (root)
-	@$(LONG_TESTS) $$($(GO) list ./pkg/... | grep -v /pkg/proxy) ./bpf ./cli/{mesh,ui} ./daemon/preflight ./install ./offline/... ./operator/mesh/importer
+	@$(LONG_TESTS) $$($(GO) list ./pkg/... | grep -v /pkg/proxy) ./bpf ./cli/{cmd,mesh,ui} ./daemon/{cmd,preflight} \
+		./install ./offline/... ./operator/mesh/importer ./test/cases
 
 soak-builds: deps build kube # a release for each platform, go install, and planted breaks of compatibility (root)
 	@$(LONG_TESTS) ./test/compat ./test/ops

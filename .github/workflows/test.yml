@@ -13,13 +13,13 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: {fetch-depth: 0}
-      - run: make lint docs vet-portable unit-race
+      - run: make lint docs unit-race
   test:
     timeout-minutes: 90
     strategy:
       fail-fast: false
       matrix:
-        target: [test, e2e]
+        target: [test, e2e-ci]
     runs-on: ubuntu-24.04
     container:
       image: golang:1-bookworm # make installs Debian's packages, and go.mod chooses the Go

@@ -15,7 +15,7 @@ jobs:
       - id: list
         run: |
           parts=$(make --silent soak-parts)
-          echo "targets=$(jq -Rc 'split(" ")' <<<"vulncheck test e2e $parts")" >>"$GITHUB_OUTPUT"
+          echo "targets=$(jq -Rc 'split(" ")' <<<"vulncheck test $parts")" >>"$GITHUB_OUTPUT"
   make:
     needs: plan
     timeout-minutes: 360

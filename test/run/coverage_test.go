@@ -20,8 +20,9 @@ func TestEveryTestRunsInCIOrInAPartOfTheSoak(t *testing.T) {
 	testutils.Needs(t, testutils.Tool("make"))
 	t.Chdir("../..")
 
+	soak := strings.Fields(output(t, "make", "soak-parts"))
 	run := map[string]bool{}
-	for _, args := range slices.Concat(callsOfCI(t), callsOfTheSoak(t), callsInGuests(t)) {
+	for _, args := range slices.Concat(callsOfRunner(t, targetsOfCI(t)), callsOfRunner(t, soak), callsOfTheSoak(t, soak), callsInGuests(t)) {
 		for _, test := range selectedTests(t, args) {
 			run[test] = true
 		}
@@ -30,6 +31,35 @@ func TestEveryTestRunsInCIOrInAPartOfTheSoak(t *testing.T) {
 	for _, test := range testsWithAnyTags(t) {
 		assert.True(t, run[test], "%s runs neither in CI nor in a target of SOAK_PARTS", test)
 	}
+}
+
+func TestCIRunsATestOfEachSubject(t *testing.T) {
+	testutils.Needs(t, testutils.Tool("make"))
+	t.Chdir("../..")
+
+	covered := map[string]bool{}
+	for _, args := range callsOfRunner(t, targetsOfCI(t)) {
+		for _, name := range parseSelection(t, args).packages {
+			covered[subjectOf(strings.TrimPrefix(name, modulePrefix))] = true
+		}
+	}
+
+	packages, err := listPackages([]string{"./test/..."})
+	require.NoError(t, err)
+	for _, p := range packages {
+		subject := subjectOf(p.name)
+		assert.True(t, covered[subject] || subject == "kube", "add a test of test/%s to test/run/ci.txt", subject) // kube has the day
+	}
+}
+
+// subjectOf returns the directory below test/ that has a package; empty: it lies beside the code.
+func subjectOf(name string) string {
+	below, isBelow := strings.CutPrefix(name, "test/")
+	if !isBelow {
+		return ""
+	}
+	subject, _, _ := strings.Cut(below, "/")
+	return subject
 }
 
 // testsWithAnyTags returns "folder.Test" for each test of the checkout, whatever its build tags and its module.
@@ -54,17 +84,21 @@ func testsWithAnyTags(t *testing.T) (tests []string) {
 	return tests
 }
 
-// callsOfCI returns the arguments of "go test" for the suites of this runner that CI calls.
-func callsOfCI(t *testing.T) (calls [][]string) {
+// targetsOfCI returns the targets of make that CI calls.
+func targetsOfCI(t *testing.T) (targets []string) {
+	for _, match := range matches(t, `(?m)\bpart make ([\w-]+)`, ".ci/run") {
+		targets = append(targets, match[1])
+	}
+	return targets
+}
+
+// callsOfRunner returns the arguments of "go test" for the suites of this runner that some targets call.
+func callsOfRunner(t *testing.T, targets []string) (calls [][]string) {
 	packages, err := listPackages([]string{"./..."})
 	require.NoError(t, err)
 
-	for _, target := range matches(t, `(?m)^part make ([\w-]+)$`, ".ci/run") {
-		suite := regexp.MustCompile(`\./test/run .*-suite=(\w+)\n`).FindStringSubmatch(output(t, "make", "--dry-run", target[1]))
-		if suite == nil {
-			continue
-		}
-
+	recipes := output(t, "make", append([]string{"--dry-run"}, targets...)...)
+	for _, suite := range regexp.MustCompile(`\./test/run .*-suite=(\w+)\n`).FindAllStringSubmatch(recipes, -1) {
 		jobs, err := planJobs(suite[1], packages)
 		require.NoError(t, err)
 		for _, j := range jobs {
@@ -81,12 +115,11 @@ printf '%s\n' "${@:2}" >"$(mktemp "$0.XXXXXX")"
 `
 
 // callsOfTheSoak lets make and the shell say which arguments the parts of the soak give to "go test".
-func callsOfTheSoak(t *testing.T) (calls [][]string) {
+func callsOfTheSoak(t *testing.T, parts []string) (calls [][]string) {
 	recorder := filepath.Join(t.TempDir(), "go")
 	require.NoError(t, os.WriteFile(recorder, []byte(recordingGo), 0o700))
 
-	parts := strings.Fields(output(t, "make", "soak-parts"))
-	recipes := output(t, "make", append(parts, "--dry-run", "GO="+recorder, "L7_SERVERS=")...)
+	recipes := output(t, "make", slices.Concat(parts, []string{"--dry-run", "GO=" + recorder, "L7_SERVERS="})...)
 	for line := range strings.Lines(strings.ReplaceAll(recipes, "\\\n", "")) {
 		if strings.Contains(line, recorder+" test ") {
 			output(t, "bash", "-c", line)

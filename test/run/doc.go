@@ -1,4 +1,4 @@
-// Command run is the test runner behind "make test", "make e2e" and "make race" (-race).
+// Command run is the test runner behind "make test", "make e2e", "make e2e-ci" and "make race" (-race).
 //
 // # What
 //
@@ -13,7 +13,7 @@
 //
 // A test that reaches test/box or test/kube/apiserver in the same way belongs to the suite e2e, like most
 // of those below test/. All others form the suite quick, whose results Go caches.
-// The suite e2e leaves the tests of costly.go to the soak.
+// The suite ci has those tests of e2e that ci.txt lists, so a new end-to-end test costs CI nothing.
 //
 // # Try it
 //

@@ -11,7 +11,8 @@ import (
 
 const (
 	suiteQuick    = "quick" // "make test"
-	suiteEndToEnd = "e2e"   // "make e2e": the other tests, but for the costly ones
+	suiteEndToEnd = "e2e"   // "make e2e": the other tests
+	suiteCI       = "ci"    // "make e2e-ci": those of them that ci.txt lists
 	suiteAll      = "all"
 )
 
@@ -47,11 +48,14 @@ func planJobs(suite string, packages []testPackage) ([]job, error) {
 	case suiteQuick:
 		return quickJobs(packages), nil
 	case suiteEndToEnd:
-		return endToEndJobs(packages, costlyTests), nil
+		return endToEndJobs(packages), nil
+	case suiteCI:
+		listed, err := onlyListed(ciList, packages)
+		return endToEndJobs(listed), err
 	case suiteAll:
-		return append(quickJobs(packages), endToEndJobs(packages, nil)...), nil
+		return append(quickJobs(packages), endToEndJobs(packages)...), nil
 	}
-	return nil, fmt.Errorf("no suite is named %q; give quick, e2e or all", suite)
+	return nil, fmt.Errorf("no suite is named %q; give quick, e2e, ci or all", suite)
 }
 
 // quickJobs returns at most one job, so that what several packages import is compiled once. Go caches its results.
@@ -76,13 +80,12 @@ func quickJobs(packages []testPackage) []job {
 }
 
 // endToEndJobs returns jobs whose results are never cached, because they depend on many other programs.
-func endToEndJobs(packages []testPackage, leftOut []string) []job {
+func endToEndJobs(packages []testPackage) []job {
 	var jobs []job
 	for _, p := range longestFirst(packages, longest) {
-		tests := without(p.endToEnd, leftOut)
-		for part := range slices.Chunk(tests, testsPerJob) {
+		for part := range slices.Chunk(p.endToEnd, testsPerJob) {
 			name := p.name
-			if len(part) < len(tests) {
+			if len(part) < len(p.endToEnd) {
 				name += " from " + part[0]
 			}
 

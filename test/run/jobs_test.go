@@ -29,17 +29,30 @@ func TestEachTestOfASplitPackageRunsOnce(t *testing.T) {
 	}
 	p.endToEnd = p.tests
 
-	require.Len(t, endToEndJobs([]testPackage{p}, nil), 3)
+	require.Len(t, endToEndJobs([]testPackage{p}), 3)
 	require.Equal(t, p.tests, testsRun(t, suiteEndToEnd, p))
 }
 
 func TestNoJobRunsATestThatIsLeftOut(t *testing.T) {
-	tests := []string{"TestA", costlyTests[0]}
+	tests := []string{"TestA", "TestB1", "TestB2", "TestNew"}
 	p := testPackage{name: "test/node", tests: tests, endToEnd: tests}
 
+	listed, err := onlyListed("# a comment\n\ntest/node TestB*\ntest/node TestA # why\ntest/node TestB1", []testPackage{p})
+	require.NoError(t, err)
+	require.ElementsMatch(t, tests[:3], listed[0].endToEnd)
+	require.Equal(t, tests[:3], testsRun(t, suiteEndToEnd, listed[0]))
+
 	require.Empty(t, testsRun(t, suiteQuick, p))
-	require.Equal(t, []string{"TestA"}, testsRun(t, suiteEndToEnd, p))
+	require.Equal(t, tests, testsRun(t, suiteEndToEnd, p))
 	require.Equal(t, tests, testsRun(t, suiteAll, p))
+}
+
+func TestALineOfTheListMustNameATest(t *testing.T) {
+	p := testPackage{name: "cli/cmd", tests: []string{"TestLab", "TestUnit"}, endToEnd: []string{"TestLab"}}
+	for _, line := range []string{"cli/cmd TestRenamed", "cli/cmd TestUnit", "cli/cmd Test[", "cli/cmd", "cli/moved TestLab"} {
+		_, err := onlyListed(line, []testPackage{p})
+		require.ErrorContains(t, err, "ci.txt", line)
+	}
 }
 
 func TestAPatternLinksOnlyThePackagesThatItMatches(t *testing.T) {

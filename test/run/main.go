@@ -40,7 +40,7 @@ var (
 	// Tests with real agents wait for most of their time.
 	parallel = flag.Int("parallel", min(runtime.NumCPU()+2, 8), "how many test processes run side by side")
 	only     = flag.String("run", "", "run only the tests that match this pattern of go test")
-	suite    = flag.String("suite", suiteAll, "which tests of the packages run: quick, e2e or all")
+	suite    = flag.String("suite", suiteAll, "which tests of the packages run: quick, e2e, ci or all")
 	slow     = flag.Duration("slow", time.Minute, "print the time of each test that takes longer")
 )
 
