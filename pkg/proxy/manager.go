@@ -23,6 +23,8 @@ const (
 	checkEvery = time.Minute
 	pingEvery  = 5 * time.Second
 	idleFor    = 10 * time.Minute // until an unused proxy is stopped
+
+	mostSilences = 5 // attempts in a row without an answer, after which the agent kills a proxy that it runs
 )
 
 // host is Host.
@@ -210,6 +212,7 @@ func (m *Manager) update(change func()) {
 // Run works until ctx ends, and leaves the proxy running then.
 func (m *Manager) Run(ctx context.Context) {
 	pauses := wait.Backoff{First: 100 * time.Millisecond, Limit: maxBackoff}
+	silences := 0
 	for adopt := m.cfg.Host.Used(); ctx.Err() == nil; adopt = false {
 		needed := len(m.cfg.Sets()) > 0
 		if !needed && !adopt {
@@ -229,9 +232,15 @@ func (m *Manager) Run(ctx context.Context) {
 		m.cfg.Logger.Warn("No connection to the proxy; the agent tries again", "error", err)
 		if time.Since(began) > maxBackoff {
 			pauses.Reset()
+			silences = 0
 		}
 		if errors.Is(err, errSilent) { // the attempt has waited already, and a proxy that wakes up needs its rules
 			pauses.Last = min(pauses.Last, time.Second)
+			silences++
+		}
+		if silences >= mostSilences {
+			m.cfg.Logger.Warn("The proxy hangs; if the agent has started it, it is replaced now", "error", m.cfg.Host.Stop())
+			silences = 0
 		}
 		if pauses.Last > 0 || !errors.Is(err, errEnded) { // a hand-over ends the connection too
 			m.update(func() { m.failure = err })

@@ -132,6 +132,23 @@ func TestTheProxyRunsOnlyWhileItIsNeeded(t *testing.T) {
 	})
 }
 
+func TestAProxyThatHangsIsStoppedWithinAMinute(t *testing.T) {
+	withFake(t, func(t *testing.T, f *fake) {
+		require.NoError(t, f.prepare(t, 1))
+		for range 10 { // short pauses do not add up
+			f.with(func() { f.stuck = true })
+			time.Sleep(3 * patience)
+			f.with(func() { f.stuck = false })
+			time.Sleep(time.Minute)
+		}
+		require.Zero(t, f.state().stops)
+
+		f.with(func() { f.stuck = true })
+		time.Sleep(45 * time.Second)
+		require.Equal(t, 1, f.state().stops)
+	})
+}
+
 func TestB53AStuckProxyDelaysOnlyOneBuild(t *testing.T) {
 	withFake(t, func(t *testing.T, f *fake) {
 		require.NoError(t, f.prepare(t, 1))

@@ -30,7 +30,7 @@ func (m *Manager) warn(failure error) {
 	default:
 		m.cfg.Warnings.Set(health.Warning{Code: CodeProxy, Breaks: health.BreaksPods,
 			Text: fmt.Sprintf("connections under HTTP and DNS rules may be refused: %v", failure),
-			Next: "read the proxy's log; if it runs but does not answer, end its process or delete its pod"})
+			Next: "read the proxy's log; one that hangs is replaced within a minute"})
 	}
 }
 
@@ -43,7 +43,7 @@ var problemTexts = map[wire.Problem]struct{ text, next string }{
 	wire.UnknownSet:     {"requests were refused because their rules had not reached the proxy", "if this goes on, restart the agent"},
 	wire.StateUnsaved:   {"the proxy could not save its state, which its restart or upgrade needs", "free space in run-dir; the proxy's log names the file"},
 	wire.NamesLate:      {"DNS answers were released before their addresses were allowed", "give the agent more CPU"},
-	wire.NamesFull:      {"addresses of DNS names were not allowed because of a limit", "use narrower patterns in toFQDNs"},
+	wire.NamesFull:      {"addresses of DNS names stayed closed or were closed early because of a limit", "use narrower patterns in toFQDNs"},
 	wire.NamesUntrusted: {"DNS answers allowed nothing because their server is not trusted", "name the server in the DNS rule, and check the settings dns-servers and dns-namespaces"},
 }
 

@@ -148,7 +148,7 @@ func (x Explainer) limitOfNames() string {
 	if x.NamesFull == nil || !x.NamesFull() {
 		return ""
 	}
-	return "the DNS proxy has reached a limit, such as that of 16,384 records for a pod, so lookups open no new addresses; weir fqdn cache shows what fills it, and weir fqdn clean makes room"
+	return "the DNS proxy has reached a limit, such as that of 16,384 records for a pod, so addresses stay closed or are closed early; weir fqdn cache shows what fills it, and weir fqdn clean makes room"
 }
 
 // resolve returns the addresses of a DNS name. It knows the names of Services and their pods without a lookup.

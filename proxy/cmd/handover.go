@@ -24,14 +24,17 @@ func (p *proxy) openSockets() (err error) {
 		return err
 	}
 	taken, err := p.takeOver()
-	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+	if err != nil && !hangs(err) {
 		taken, err = p.takeOver() // the other proxy may have ended just now
 	}
-	if errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {
+	switch {
+	case hangs(err): // if it wakes up, it notices the new socket and retires
+		p.log.Warn("the former proxy hangs, so this one opens its own sockets", "error", err)
 		return p.listenForAgent()
-	}
-	if err != nil {
-		return fmt.Errorf("take over from the proxy at %s: %w; end that process if it hangs", p.socket, err)
+	case errors.Is(err, os.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED):
+		return p.listenForAgent()
+	case err != nil:
+		return fmt.Errorf("take over from the proxy at %s: %w", p.socket, err)
 	}
 	p.log.Info("took over from the former proxy")
 	p.control = taken[0].(*net.UnixListener)
@@ -115,7 +118,7 @@ func (p *proxy) retire(successor *net.UnixConn) error {
 	return nil
 }
 
-// retireIfReplaced notices a successor that could not take over, because the socket's file had been removed.
+// retireIfReplaced notices a successor that could not take over, because this proxy hung or its socket's file was gone.
 // No agent can reach this proxy then, and only a retired one follows the policies that its successor stores.
 func (p *proxy) retireIfReplaced() {
 	file, err := os.Stat(p.socket)

@@ -9,10 +9,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/weirnet/weir/pkg/bpf"
@@ -122,6 +124,30 @@ func (n *node) listeners() (cookies [4]uint64) {
 }
 
 var withName = wire.Message{Policy: &wire.Policy{Revision: 1, NameSets: []types.NameSet{{Selectors: []types.NameMatch{"a.test"}, IPv4: 4, IPv6: 6}}}}
+
+func TestASuccessorReplacesAProxyThatHangs(t *testing.T) {
+	n := newNode(t, testutils.Kernel(t))
+	require.NoError(t, ping(n.socket), "a proxy that waits for the first rule has no socket")
+	frozen := n.start()
+	n.call(withName)
+	require.NoError(t, ping(n.socket))
+	before := n.listeners()
+
+	require.NoError(t, frozen.Process.Signal(syscall.SIGSTOP))
+	var probe sync.WaitGroup
+	probe.Go(func() {
+		assert.Eventually(t, func() bool { return ping(n.socket) != nil }, time.Minute, time.Millisecond)
+	})
+	n.start()
+	probe.Wait()
+	require.NoError(t, ping(n.socket))
+	require.NotEqual(t, before, n.listeners())
+	require.Equal(t, 4, n.learn("192.0.2.1"))
+
+	require.NoError(t, frozen.Process.Signal(syscall.SIGCONT))
+	require.NoError(t, frozen.Wait(), "the former proxy retires when it wakes up")
+	require.Equal(t, 4, n.learn("192.0.2.2"))
+}
 
 func TestTrap9ARefusedPolicyLeavesTheFormerOne(t *testing.T) {
 	n := newNode(t, testutils.Kernel(t))

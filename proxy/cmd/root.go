@@ -42,6 +42,7 @@ func Execute(args []string, stdout, stderr io.Writer) int {
 	flags.DurationVar(&o.drain, "drain", 10*time.Minute, "time that open connections get after SIGTERM or a hand-over")
 	flags.BoolVar(&o.stay, "stay", false, "after a hand-over, exit only at SIGTERM; for supervisors that restart a process")
 	healthChecks := flags.String("health-checks", "", "only answer the health checks of load balancers, from this file of the agent: STATE-DIR/outside/health-checks.json")
+	pingSocket := flags.String("ping", "", "only ask the proxy behind this socket, and fail if it hangs; for a liveness probe")
 	showVersion := flags.Bool("version", false, "print the version")
 	err := flags.Parse(args)
 	switch {
@@ -50,9 +51,9 @@ func Execute(args []string, stdout, stderr io.Writer) int {
 	case err == nil && *showVersion:
 		fmt.Fprintln(stdout, "weir-proxy", version.String())
 		return 0
-	case err == nil && *healthChecks != "":
+	case err == nil && *healthChecks+*pingSocket != "":
 		if flags.NFlag() > 1 || flags.NArg() > 0 {
-			err = errors.New("give --health-checks alone")
+			err = errors.New("give --health-checks or --ping alone")
 		}
 	case err == nil && (o.socket == "" || o.stateDir == "" || o.root.Path == "" || flags.NArg() > 0):
 		err = errors.New("give --socket, --state-dir and --bpf-root, and no arguments")
@@ -60,6 +61,14 @@ func Execute(args []string, stdout, stderr io.Writer) int {
 	if err != nil {
 		fmt.Fprintf(stderr, "weir-proxy: %v; see weir-proxy --help\n", err)
 		return 2
+	}
+
+	if *pingSocket != "" {
+		if err := ping(*pingSocket); err != nil {
+			fmt.Fprintln(stderr, "weir-proxy:", err)
+			return 1
+		}
+		return 0
 	}
 
 	signal.Ignore(syscall.SIGPIPE, syscall.SIGHUP) // the reader of the log may end before the proxy

@@ -21,9 +21,8 @@
 //     The Table looks for open connections three times in each minTTL, so an address can stay open a third longer.
 //   - A pod's latest answers stay until it asks again, up to a count, and for that pod alone. A hostile
 //     pod gains nothing by this, since one connection in each minTTL keeps an address too.
-//   - At a limit, unused records past their TTL make room; otherwise new ones stay out.
-//     The answer then still reaches the pod, but its new addresses stay closed.
-//     No namespace gets more than it leaves free for others.
+//   - At a limit, unused records past their TTL make room. A pod at its own limit then loses those that it has used least recently.
+//     No namespace gets more than it leaves free for others. Beyond that, an answer still reaches the pod, but its new addresses stay closed.
 //
 // # After a restart
 //

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"iter"
 	"slices"
+
+	"github.com/weirnet/weir/pkg/proxy/wire"
 )
 
 // renewAhead is the time before its end at which a record of a name in use is prolonged. Sweeps may be late.
@@ -129,4 +131,24 @@ func (t *Table) makeRoom(c *client, now uint32) {
 		}
 	}
 	c.fullAt = now
+}
+
+// evict removes the eighth of a pod's records that it has not asked for or used for the longest time.
+// Open connections keep their identity, so they go on.
+func (t *Table) evict(c *client) {
+	for _, e := range c.entries {
+		t.readUse(e)
+	}
+	lastUse := func(r ownRecord) uint64 {
+		used := r.usedUntil - min(r.usedUntil, t.idle())
+		return uint64(max(r.Seen, used))<<32 | uint64(r.serial)
+	}
+	candidates := c.findOwn(func(_ *entry, r *record) bool { return r.serial != t.answers }) // not those of the present answer
+	slices.SortFunc(candidates, func(a, b ownRecord) int { return cmp.Compare(lastUse(a), lastUse(b)) })
+
+	for _, old := range candidates[:min(len(candidates), c.used[classOwn]/8)] {
+		t.remove(old.entry, func(r *record) bool { return r == old.record })
+		t.touch(old.entry)
+	}
+	t.config.Count(wire.NamesFull) // the pod may still have these answers in a cache
 }

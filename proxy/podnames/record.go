@@ -94,6 +94,9 @@ func (t *Table) add(c *client, addr netip.Addr, r record) bool {
 
 	if classOf(c, &r) == classOwn && !t.quota.hasRoom(c, classOwn) {
 		t.makeRoom(c, t.config.Now())
+		if c.used[classOwn] >= limits[classOwn].pod {
+			t.evict(c)
+		}
 	}
 	if !t.admit(c, &r) {
 		return false

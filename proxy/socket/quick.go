@@ -27,9 +27,22 @@ type Conn struct {
 	in    reader
 }
 
-// Quick takes over a *net.TCPConn or a *net.UDPConn.
+// EndByReset chooses whether the closing of a socket resets its connection, also if the process dies.
+// It does nothing for UDP, and for a socket that is closed.
+func EndByReset(c net.Conn, resets bool) {
+	seconds := -1
+	if resets {
+		seconds = 0
+	}
+	if tcp, isTCP := c.(*net.TCPConn); isTCP {
+		_ = tcp.SetLinger(seconds)
+	}
+}
+
+// Quick takes over a *net.TCPConn or a *net.UDPConn. Only Close ends a TCP connection in order.
 func Quick(c net.Conn) *Conn {
 	raw, _ := c.(syscall.Conn).SyscallConn() // it fails only for nil
+	EndByReset(c, true)
 	q := &Conn{Conn: c, raw: raw, in: reader{raw: raw}}
 	q.in.try = func(fd uintptr) bool {
 		q.in.n, q.in.errno = transfer(unix.SYS_RECVFROM, fd, q.in.p)
@@ -120,8 +133,11 @@ func (c *Conn) Write(p []byte) (written int, err error) {
 // CloseWrite closes the sending half of a TCP connection.
 func (c *Conn) CloseWrite() error { return c.Conn.(*net.TCPConn).CloseWrite() }
 
-// Reset ends a TCP connection with a reset.
-func (c *Conn) Reset() {
-	_ = c.Conn.(*net.TCPConn).SetLinger(0) // it fails only if c is closed
-	c.Close()
+// Close ends a TCP connection after the bytes that were sent.
+func (c *Conn) Close() error {
+	EndByReset(c.Conn, false)
+	return c.Conn.Close()
 }
+
+// Reset ends a TCP connection with a reset.
+func (c *Conn) Reset() { _ = c.Conn.Close() }

@@ -9,11 +9,14 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/proxy/socket"
 )
 
 const (
@@ -30,10 +33,13 @@ var ErrParked = errors.New("the connection is parked")
 
 var buffers = sync.Pool{New: func() any { return new([bufferSize]byte) }}
 
-// Conn is a TCP connection with a read buffer.
+// Conn is a TCP connection with a read buffer. Only Close ends it in order. If the process dies, the kernel
+// resets it, so that the peer cannot take a part of the stream for the whole.
 type Conn struct {
 	tcp *net.TCPConn
 	raw syscall.RawConn
+
+	isShared atomic.Bool // another process has the socket too, and chooses how it ends
 
 	unread      []byte
 	borrowed    *[bufferSize]byte // holds unread, unless that has outgrown it
@@ -56,6 +62,7 @@ func New(tcp *net.TCPConn) *Conn {
 	raw, _ := tcp.SyscallConn() // it fails only for nil
 	c := &Conn{tcp: tcp, raw: raw}
 	c.receive, c.send = c.tryReceive, c.trySend
+	socket.EndByReset(tcp, true)
 	return c
 }
 
@@ -241,12 +248,26 @@ func (c *Conn) CloseWrite() { _ = c.tcp.CloseWrite() }
 
 // Close ends the connection after the bytes that were sent. It may be called again.
 func (c *Conn) Close() {
-	_ = c.tcp.Close()
-	shared.cancel(c)
+	if !c.isShared.Load() {
+		socket.EndByReset(c.tcp, false)
+	}
+	c.release()
 }
 
 // Reset ends the connection at once, so that the peer cannot take a part of the stream for the whole.
 func (c *Conn) Reset() {
-	_ = c.tcp.SetLinger(0) // it fails only if the connection is closed
-	c.Close()
+	socket.EndByReset(c.tcp, true)
+	c.release()
+}
+
+func (c *Conn) release() {
+	_ = c.tcp.Close()
+	shared.cancel(c)
+}
+
+// share prepares the socket for another process, or takes it back. It is handed over
+// with the orderly end, because the proxy of 0.8.0 relies on that.
+func (c *Conn) share(isShared bool) {
+	c.isShared.Store(isShared)
+	socket.EndByReset(c.tcp, !isShared)
 }

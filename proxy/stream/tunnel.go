@@ -93,12 +93,16 @@ func (t *Tunnel) Move(send func(sockets [2]*net.TCPConn, unsent [2][]byte) error
 	}
 
 	client, server := t.Ends[Client], t.Ends[Server]
+	client.share(true)
+	server.share(true)
 	err := send([2]*net.TCPConn{client.tcp, server.tcp}, [2][]byte{client.unread, server.unread})
 	if err == nil {
 		t.Close()
 		return nil
 	}
 
+	client.share(false)
+	server.share(false)
 	t.setStopped(false, time.Time{})
 	for end := range t.readers {
 		if t.readers[end].suspended {

@@ -10,6 +10,7 @@ import (
 	"net"
 	"path/filepath"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -78,4 +79,39 @@ func TestOnlyOneProcessGoesOnAndNoByteIsLost(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, bytes.Equal(data, got.Bytes()))
 	require.Len(t, outcomes, 2)
+}
+
+// The kernel closes the sockets of a process that dies, as this test does behind the back of a Conn.
+func TestOnlyAnIntendedEndIsOrderly(t *testing.T) {
+	move := func(c *Conn, outcome error) {
+		_, other := pair[*net.TCPConn](t, "tcp", "127.0.0.1:0")
+		tunnel := &Tunnel{Ends: [2]*Conn{c, New(other)}, Close: func() {}}
+		for end := range tunnel.readers {
+			tunnel.readers[end].started.Store(true)
+		}
+		require.Equal(t, outcome, tunnel.Move(func([2]*net.TCPConn, [2][]byte) error { return outcome }))
+	}
+	for name, c := range map[string]struct {
+		before func(*Conn)
+		want   error
+	}{
+		"the process dies":                     {func(*Conn) {}, syscall.ECONNRESET},
+		"it closes the connection":             {(*Conn).Close, io.EOF},
+		"it dies after a move that has failed": {func(c *Conn) { move(c, errors.ErrUnsupported) }, syscall.ECONNRESET},
+		"a former release takes it and closes": {func(c *Conn) { move(c, nil) }, io.EOF},
+		"this release takes it and dies": {func(c *Conn) {
+			move(c, nil)
+			New(c.tcp)
+			c.Close()
+		}, syscall.ECONNRESET},
+	} {
+		for _, address := range []string{"127.0.0.1:0", "[::1]:0"} {
+			peer, own := pair[*net.TCPConn](t, "tcp", address)
+			c.before(New(own))
+			_ = own.Close()
+
+			_, err := peer.Read(make([]byte, 1))
+			require.ErrorIs(t, err, c.want, name)
+		}
+	}
 }

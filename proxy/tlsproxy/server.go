@@ -38,17 +38,16 @@ type Server struct {
 // calls done when the connection has ended.
 func (s Server) Serve(conn, upstream *net.TCPConn, flow *guard.Flow, done func()) {
 	j := &judge{guard: s.Guard, flow: flow}
-	client := stream.New(conn)
 	upstream, ok := s.open(conn, upstream, j)
 	if !ok {
 		if upstream != nil {
 			stream.New(upstream).Reset()
 		}
-		client.Reset()
+		stream.New(conn).Reset()
 		done()
 		return
 	}
-	s.relay([2]*stream.Conn{client, stream.New(upstream)}, j, done)
+	s.relay([2]*stream.Conn{stream.New(conn), stream.New(upstream)}, j, done)
 }
 
 // tunnelState has the inputs of later verdicts. Other releases read it.

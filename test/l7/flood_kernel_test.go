@@ -76,6 +76,9 @@ func TestTrap12AFloodOfNamesHarmsNoOtherPod(t *testing.T) {
 	_, err := resolve(w.near, "udp", server, nameOf(server.Addr(), "ok"), 0)
 	require.NoError(t, err)
 	require.NoError(t, http1.once(w.near.Netns, netip.AddrPortFrom(server.Addr(), portNamed), "ok"), "the other pod still learns addresses")
+	_, err = resolveOn(c, nameOf(server.Addr(), "flood"), 0)
+	require.NoError(t, err)
+	require.NoError(t, http1.once(w.client.Netns, netip.AddrPortFrom(server.Addr(), portNamed), "ok"), "the flooding pod gets its latest address")
 
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", w.onlyProxy(t)))
 	_, peak, _ := strings.Cut(string(status), "VmHWM:")

@@ -85,10 +85,10 @@ func TestWhyFollowsWorkloadsNamesRequestsAndPodsThatAreGone(t *testing.T) {
 	why("--last DENIED", 1, "its query.*in force now.*its query")
 	assert.Contains(t, s.remedyOf(&request).YAML, "/health")
 
-	for i := range 18 {
+	lookUp("far.test.")
+	for i := range 18 { // these push the oldest addresses out
 		lookUp(fmt.Sprintf("bucket%d.test.", i))
 	}
-	lookUp("far.test.")
 	await(t, "the warning", func() error {
 		if out, _ := s.weir(nodes[0], "status"); !strings.Contains(out, "because of a limit") {
 			return errors.New(out)
@@ -100,6 +100,8 @@ func TestWhyFollowsWorkloadsNamesRequestsAndPodsThatAreGone(t *testing.T) {
 	why("a1 far.test:8080", 2, "16,384 records")
 	why("--last DENIED", 1, "16,384 records")
 	assert.Contains(t, fmt.Sprint(s.remedyOf(drop).Obstacles), "16,384 records")
+	lookUp("far.test.")
+	why("a1 far.test:8080", 0, "allow")
 
 	drop = s.try(service)
 	l.request(http.MethodDelete, apiPods+"/b2?gracePeriodSeconds=0", "")

@@ -45,6 +45,12 @@ spec:
         {{- end }}
         {{- end }}
         startupProbe: {exec: {command: [test, -e, /tmp/ready]}, periodSeconds: 2, timeoutSeconds: 10, failureThreshold: 150}
+        livenessProbe: # a proxy that hangs cannot drain, so it gets no time for that
+          exec: {command: [weir-proxy, --ping=/run/weir/proxy.sock]}
+          periodSeconds: 10
+          timeoutSeconds: 10
+          failureThreshold: 3
+          terminationGracePeriodSeconds: 2
         volumeMounts:
         - {name: run, mountPath: /run/weir, mountPropagation: HostToContainer}
         - {name: bpf, mountPath: /sys/fs/bpf, mountPropagation: HostToContainer} # the agent's pod may mount it later

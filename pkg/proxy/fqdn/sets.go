@@ -38,7 +38,7 @@ func (m *Manager) current() []types.NameMatch {
 }
 
 // foreseen returns sets by keyOf: each selector alone, each with the patterns that cover it,
-// and the set of each known address.
+// the patterns that overlap, and the set of each known address.
 func foreseen(selectors []types.NameMatch, known []wire.Name) map[string][]types.NameMatch {
 	out := map[string][]types.NameMatch{}
 	add := func(set ...types.NameMatch) {
@@ -51,6 +51,9 @@ func foreseen(selectors []types.NameMatch, known []wire.Name) map[string][]types
 	for _, s := range selectors {
 		add(s)
 		add(append(types.Selecting(patterns, s.Example()), s)...)
+	}
+	for _, name := range commonNames(patterns) {
+		add(types.Selecting(patterns, name)...)
 	}
 	type view struct {
 		client string // empty: a pod that shares all answers
@@ -76,6 +79,24 @@ func foreseen(selectors []types.NameMatch, known []wire.Name) map[string][]types
 		}
 	}
 	return out
+}
+
+// commonNames returns a name for each pair of patterns that overlap in part, and may have some for other pairs.
+func commonNames(patterns []types.NameMatch) (names []string) {
+	for _, p := range patterns {
+		if p.IsSuffix() {
+			continue
+		}
+		for _, other := range patterns {
+			if other == types.AnyName {
+				continue
+			}
+			if name, found := p.CommonName(other); found {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
 }
 
 // acquire gives identities to those of the sets that have none, and returns when all policy

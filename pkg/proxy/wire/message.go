@@ -111,7 +111,7 @@ const (
 	UnknownSet     Problem = "unknown-set"     // a flow named a set that the Policy lacks
 	DNSMalformed   Problem = "dns-malformed"   // a message could not be parsed
 	NamesLate      Problem = "names-late"      // an answer left before the kernel knew its addresses
-	NamesFull      Problem = "names-full"      // an address was not learned because of a limit
+	NamesFull      Problem = "names-full"      // an address was not learned, or was given up, because of a limit
 	NamesExpired   Problem = "names-expired"   // an address left weir_podnames; this is normal
 	NamesUntrusted Problem = "names-untrusted" // a selected name came from a server that may not teach
 	StateUnsaved   Problem = "state-unsaved"   // a state file could not be written

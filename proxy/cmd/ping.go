@@ -1,0 +1,26 @@
+package cmd
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"syscall"
+
+	"github.com/weirnet/weir/pkg/proxy/wire"
+)
+
+// ping fails if the proxy behind a socket hangs. That none listens is no failure,
+// because a proxy waits without a socket for the node's first rule.
+func ping(socket string) error {
+	err := (&proxy{options: options{socket: socket}}).forward(wire.Message{})
+	if hangs(err) {
+		return fmt.Errorf("the proxy at %s does not answer: %w", socket, err)
+	}
+	return nil
+}
+
+// hangs reports whether an error of a call says that a proxy has the socket, but does not serve it.
+// EAGAIN means that its queue of connections is full.
+func hangs(err error) bool {
+	return errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, syscall.EAGAIN)
+}
