@@ -123,7 +123,7 @@ func TestMasqueradeOnlyToTheOutside(t *testing.T) {
 		for range 100 {
 			from := seenBy(host, outside.Addresses[i])
 			require.Equal(t, nodes[0].Uplink[i], from.Addr())
-			require.True(t, from.Port() >= 1024 && from.Port() <= 60999, from)
+			require.True(t, from.Port() >= 32768 && from.Port() <= 60999, from)
 		}
 		require.Equal(t, seenBy(host, outside.Addresses[i]), seenBy(host, outside.Addresses[i]), "two peers of one socket")
 

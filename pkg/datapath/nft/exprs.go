@@ -22,6 +22,9 @@ var (
 	Drop   = Exprs{&expr.Verdict{Kind: expr.VerdictDrop}}
 )
 
+// NoTrack keeps a packet from conntrack, and so from all translations.
+var NoTrack = Exprs{&expr.Notrack{}}
+
 // Meta loads a property of the packet.
 func Meta(key expr.MetaKey) Exprs { return Exprs{&expr.Meta{Key: key, Register: register}} }
 
@@ -128,4 +131,9 @@ func (f Family) Address(t *nftables.Table, offset uint32) (e Exprs) {
 		e = Meta(expr.MetaKeyNFPROTO).Is(byte(f.Proto))
 	}
 	return append(e, Payload(expr.PayloadBaseNetworkHeader, offset, f.Type.Bytes)...)
+}
+
+// KeepSource is a translation that changes nothing. Netfilter asks no later chain for another one.
+func (f Family) KeepSource(t *nftables.Table) Exprs {
+	return f.Address(t, f.Source).then(&expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(f.Proto), RegAddrMin: register})
 }

@@ -11,7 +11,7 @@ import (
 // keepsNodesBesideTunnel reports whether the table has the chain of besideTunnel. That needs conntrack, which must not
 // start for its sake alone. Encryption lets nothing of a pod pass beside the tunnel.
 func (r Rules) keepsNodesBesideTunnel() bool {
-	return r.Tunnel.MTU > 0 && len(r.Plaintext.Pods) == 0 && (r.Masquerade || len(r.KubeProxy.Sources) > 0)
+	return r.Tunnel.MTU > 0 && len(r.Plaintext.Pods) == 0 && r.translates()
 }
 
 // besideTunnel marks the connections between two nodes that netfilter leads to a local pod, as for a host port.

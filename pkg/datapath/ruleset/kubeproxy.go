@@ -27,10 +27,9 @@ const (
 
 // KubeProxy holds the rules for the packets that kube-proxy forwards, or leaves alone.
 type KubeProxy struct {
-	// Sources replace the node's address for the clients that kube-proxy masquerades towards Pods.
+	// Sources replace the node's address for the clients that kube-proxy masquerades towards pods.
 	// There is at most one for each family.
 	Sources []netip.Addr
-	Pods    []netip.Prefix // of all nodes
 
 	// KnownClients lets the policies of local pods see the addresses of these clients, as those behind the tunnel do.
 	KnownClients bool
@@ -44,11 +43,16 @@ func markedByKubeProxy() nft.Exprs {
 	return nft.Meta(expr.MetaKeyMARK).And(hostOrder.PutUint32(kubeProxyMark)).IsNot(0, 0, 0, 0)
 }
 
+// masqueradeMarks loads the bits by which kube-proxy and portmap mark a packet for their own masquerading.
+func masqueradeMarks() nft.Exprs {
+	const portmapMark = 0x2000
+	return nft.Meta(expr.MetaKeyMARK).And(hostOrder.PutUint32(kubeProxyMark | portmapMark))
+}
+
 // forwardedClients runs just before kube-proxy's masquerading, which then sees no such packet. It
 // clears the mark as kube-proxy does, or the tunnel's outer packet would be masqueraded too.
-func (b *builder) forwardedClients(k KubeProxy, podLinks string) {
+func (b *builder) forwardedClients(k KubeProxy, podLinks string, pods map[nft.Family]nft.Exprs) {
 	c := b.chain("forwarded", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, 99)
-	pods := b.prefixSets("pods", k.Pods)
 	notOwn := nft.Meta(expr.MetaKeyIIF).IsNot(0, 0, 0, 0)
 	unmark := nft.SetMark(kubeProxyMark, 0)
 
@@ -126,10 +130,7 @@ func (b *builder) clampMSS(t Tunnel) {
 
 // onlyDestinationTranslated matches the flows that kube-proxy or portmap translates and will not masquerade.
 func onlyDestinationTranslated() nft.Exprs {
-	const portmapMark = 0x2000
-	return slices.Concat(
-		connectionStatus(statusDNAT).IsNot(0, 0, 0, 0),
-		nft.Meta(expr.MetaKeyMARK).And(hostOrder.PutUint32(kubeProxyMark|portmapMark)).Is(0, 0, 0, 0))
+	return slices.Concat(connectionStatus(statusDNAT).IsNot(0, 0, 0, 0), masqueradeMarks().Is(0, 0, 0, 0))
 }
 
 // unservedPorts lets local pods pass, because other ports of a routed address may be served elsewhere.

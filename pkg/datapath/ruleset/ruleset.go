@@ -22,6 +22,7 @@ var table = &nftables.Table{Family: nftables.TableFamilyINet, Name: "weir"}
 type Rules struct {
 	Pools    []netip.Prefix // of this node's pods
 	PodLinks string         // the beginning of the names of their links
+	Pods     []netip.Prefix // of all nodes
 
 	// Guarded sources are dropped unless they come from their Owner or, for Pools, from a
 	// pod's link or the node itself.
@@ -65,6 +66,9 @@ func (r Rules) Empty() bool {
 	return len(r.Guarded) == 0 && r.Tunnel.Device == "" && !r.Masquerade && !r.Shortcut &&
 		len(r.KubeProxy.Sources) == 0 && len(r.Plaintext.Pods) == 0 && !r.Chained.Enforces
 }
+
+// translates reports whether the table changes sources. Only then may it have other rules that need conntrack.
+func (r Rules) translates() bool { return r.Masquerade || len(r.KubeProxy.Sources) > 0 }
 
 // OnlyForClients reports whether the table is needed only to tell outside clients from the node.
 func (r Rules) OnlyForClients() bool {

@@ -45,6 +45,7 @@ func cluster(nodes int) Rules {
 			netip.PrefixFrom(netip.AddrFrom16([16]byte{0xfd, 6: hi, lo}), 64),
 		} {
 			r.Guarded, r.Inside, r.Tunnel.Nodes = append(r.Guarded, p), append(r.Inside, p), append(r.Tunnel.Nodes, p.Addr().Next())
+			r.Pods = append(r.Pods, p)
 			r.Owners = append(r.Owners, Owner{Prefix: p, IfIndex: loopback, MAC: types.MAC{2, 4: hi, lo}})
 		}
 	}

@@ -33,7 +33,11 @@ func (r Rules) Text() string {
 		r.Tunnel.port(&b)
 	}
 	if r.Masquerade {
+		if r.Tunnel.Device != "" {
+			r.Tunnel.untrack(&b)
+		}
 		r.masquerade(&b)
+		r.betweenPods(&b)
 	}
 	return b.String()
 }
@@ -100,6 +104,28 @@ func (t Tunnel) port(b *strings.Builder) {
 		t.Mask, t.Mark, &drops)
 }
 
+func (t Tunnel) untrack(b *strings.Builder) {
+	b.WriteString("chain outer_in { type filter hook prerouting priority -300\n")
+	for i, a := range t.Local {
+		fmt.Fprintf(b, "udp dport %d %s daddr %s %[2]s saddr @nodes_%[2]s notrack\n", t.Port, families[i].match, a)
+	}
+	fmt.Fprintf(b, "}\nchain outer_out { type filter hook output priority -300\nmeta mark & %#x == %#x udp dport %d notrack\n}\n", t.Mask, t.Mark, t.Port)
+}
+
+func (r Rules) betweenPods(b *strings.Builder) {
+	prefixSets(b, "pods", r.Pods)
+
+	b.WriteString("chain between_pods { type nat hook postrouting priority -199\nct status dnat accept\nmeta mark & 0x6000 != 0 accept\n")
+	for _, f := range families {
+		fmt.Fprintf(b, "%[1]s saddr @pods_%[1]s %[1]s daddr @pods_%[1]s snat %[1]s to %[1]s saddr\n", f.match)
+		if device := r.Tunnel.Device; device != "" {
+			fmt.Fprintf(b, "oifname %[2]q %[1]s saddr @pods_%[1]s snat %[1]s to %[1]s saddr\n", f.match, device)
+			fmt.Fprintf(b, "iifname %[2]q %[1]s daddr @pods_%[1]s snat %[1]s to %[1]s saddr\n", f.match, device)
+		}
+	}
+	b.WriteString("}\n")
+}
+
 func (r Rules) masquerade(b *strings.Builder) {
 	prefixSets(b, "pools", r.Pools)
 	prefixSets(b, "inside", r.Inside)
@@ -115,9 +141,12 @@ func (r Rules) masquerade(b *strings.Builder) {
 	}
 	for _, f := range families {
 		fmt.Fprintf(b, `%[1]s daddr @inside_%[1]s accept
-%[1]s saddr @pools_%[1]s tcp sport 1024-65535 masquerade to :1024-60999 %[2]s
-%[1]s saddr @pools_%[1]s udp dport 53 udp sport 1024-65535 masquerade to :1024-60999 %[2]s
-%[1]s saddr @pools_%[1]s udp sport 1024-65535 masquerade to :1024-60999 %[3]s
+%[1]s saddr @pools_%[1]s tcp sport 32768-65535 masquerade to :32768-60999 %[2]s
+%[1]s saddr @pools_%[1]s udp dport 53 udp sport 32768-65535 masquerade to :32768-60999 %[2]s
+%[1]s saddr @pools_%[1]s udp sport 32768-65535 masquerade to :32768-60999 %[3]s
+%[1]s saddr @pools_%[1]s tcp sport 1024-32767 masquerade to :1024-32767 %[2]s
+%[1]s saddr @pools_%[1]s udp dport 53 udp sport 1024-32767 masquerade to :1024-32767 %[2]s
+%[1]s saddr @pools_%[1]s udp sport 1024-32767 masquerade to :1024-32767 %[3]s
 %[1]s saddr @pools_%[1]s meta l4proto { tcp, udp } th sport 550-599 masquerade to :600-1023 %[3]s
 %[1]s saddr @pools_%[1]s masquerade %[3]s
 `, f.match, random, plain)

@@ -88,7 +88,7 @@ func (b *builder) addressSets(name string, addresses []netip.Addr, size int) loo
 func (b *builder) arrive() {
 	c := b.BaseChain(table, "arrive", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -300)
 	for _, f := range nft.Families {
-		b.Append(c, "", toUDPPort(b.Network.Port), destination(f), b.own[f], noTrack, nft.Accept)
+		b.Append(c, "", toUDPPort(b.Network.Port), destination(f), b.own[f], nft.NoTrack, nft.Accept)
 	}
 	b.Append(c, "", notFromDevice, nft.Accept)
 
@@ -181,7 +181,7 @@ func (b *builder) deliver() {
 // output keeps the outer packets from conntrack.
 func (b *builder) output() {
 	c := b.BaseChain(table, "output", nftables.ChainTypeFilter, nftables.ChainHookOutput, -300)
-	b.Append(c, "", hasMark(tunnel.Mark), toUDPPort(b.Network.Port), noTrack)
+	b.Append(c, "", hasMark(tunnel.Mark), toUDPPort(b.Network.Port), nft.NoTrack)
 }
 
 // answer sends a gateway's own replies and ICMP errors into the device. It runs after conntrack.
@@ -195,7 +195,7 @@ func (b *builder) translate() {
 	c := b.BaseChain(table, "translate", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, 98)
 	send := func(add addRule, t Translation, a netip.Addr) {
 		if !t.Moving { // node ports may give this address to their clients too
-			for _, ports := range []nft.PortMapping{nft.UnprivilegedPorts, nft.ReservedPorts} {
+			for _, ports := range []nft.PortMapping{nft.EphemeralPorts, nft.RegisteredPorts, nft.ReservedPorts} {
 				add("", setSourceAndPort(a, unix.IPPROTO_TCP, ports))
 				add("", setSourceAndPort(a, unix.IPPROTO_UDP, ports))
 			}
@@ -205,7 +205,7 @@ func (b *builder) translate() {
 
 	b.Append(c, "", hasMark(markBypassed), nft.Accept)
 	for _, f := range nft.Families {
-		b.Append(c, "", intoDevice, keepSource(f))
+		b.Append(c, "", intoDevice, f.KeepSource(table))
 		b.Append(c, "", destination(f), b.inside[f], nft.Accept)
 	}
 	b.eachSource(c, send)

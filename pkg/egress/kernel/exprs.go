@@ -46,9 +46,8 @@ var (
 
 	hasNewSource = conntrack(expr.CtKeySTATUS).And(hostOrder.PutUint32(statusSourceNAT)).IsNot(0, 0, 0, 0)
 
-	count   = nft.Exprs{&expr.Counter{}}
-	drop    = slices.Concat(count, nft.Drop)
-	noTrack = nft.Exprs{&expr.Notrack{}}
+	count = nft.Exprs{&expr.Counter{}}
+	drop  = slices.Concat(count, nft.Drop)
 
 	// makeUnicast lets the kernel forward a packet in spite of its MAC.
 	makeUnicast = nft.Exprs{
@@ -139,11 +138,6 @@ func setZone(mac types.MAC) nft.Exprs {
 		&expr.Immediate{Register: 1, Data: hostOrder.PutUint16(nonZero | netOrder.Uint16(mac[4:]))},
 		nft.DirectedCt{Ct: &expr.Ct{Key: expr.CtKeyZONE, SourceRegister: true, Register: 1}},
 	}
-}
-
-// keepSource is a translation that changes nothing. Netfilter asks no later chain for another one.
-func keepSource(f nft.Family) nft.Exprs {
-	return append(source(f), &expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(f.Proto), RegAddrMin: 1})
 }
 
 // setSource keeps the port if it is free.

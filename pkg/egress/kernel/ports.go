@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"github.com/weirnet/weir/pkg/datapath/nfct"
+	"github.com/weirnet/weir/pkg/datapath/nft"
 )
 
 // PortRange is the source ports of an egress address for one destination.
@@ -14,15 +15,17 @@ type PortRange struct {
 	Size     int
 }
 
-// rangeSize returns the number of ports among which netfilter chooses. It keeps privileged ports among their kind.
+// rangeSize returns the number of ports among which netfilter chooses. Each port keeps its class.
 func rangeSize(port uint16) int {
 	switch {
 	case port < 512:
 		return 511
 	case port < 1024:
-		return 1024 - 600
+		return nft.ReservedPorts.To.Size()
+	case port <= nft.RegisteredPorts.To.Last:
+		return nft.RegisteredPorts.To.Size()
 	}
-	return 61000 - 1024
+	return nft.EphemeralPorts.To.Size()
 }
 
 // FullRanges returns the ranges in which netfilter may find no port. It tries only some, so that begins before all are taken.

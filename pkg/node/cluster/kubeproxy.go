@@ -52,17 +52,5 @@ func (c *Cluster) addErrorRoute(routes map[netip.Prefix]route.Hop, r *upkeep.Res
 
 func (c *Cluster) kubeProxyRules() ruleset.KubeProxy {
 	routed, _ := c.routed.Load().([]netip.Addr)
-	k := ruleset.KubeProxy{Sources: c.cfg.forwardedSources(), Routed: routed}
-	if len(k.Sources) == 0 {
-		return k
-	}
-
-	k.KnownClients = c.cfg.Tunnel.On
-	k.Pods = slices.Clone(c.cfg.Pools)
-	for _, p := range paths(c.nodes) {
-		if p.OfPods() {
-			k.Pods = append(k.Pods, p.Prefix)
-		}
-	}
-	return k
+	return ruleset.KubeProxy{Sources: c.cfg.forwardedSources(), Routed: routed, KnownClients: c.cfg.Tunnel.On}
 }

@@ -104,6 +104,7 @@ func (c *Cluster) rules() ruleset.Rules {
 		return c.foreignRules()
 	}
 	r := ruleset.Rules{Pools: c.cfg.Pools, PodLinks: link.HostPrefix, Masquerade: c.cfg.Masquerade, Persistent: c.cfg.Persistent}
+	r.Pods = c.podPrefixes()
 	r.KubeProxy = c.kubeProxyRules()
 	r.Egress = c.cfg.Egress
 	r.Shortcut = c.cfg.OutsideTraffic == outside.Shortcut || c.cfg.OutsideTraffic == outside.Bypass
@@ -120,6 +121,17 @@ func (c *Cluster) rules() ruleset.Rules {
 	}
 	c.cfg.transport().addRules(c, &r)
 	return r
+}
+
+// podPrefixes returns those of all nodes.
+func (c *Cluster) podPrefixes() []netip.Prefix {
+	out := slices.Clone(c.cfg.Pools)
+	for _, p := range paths(c.nodes) {
+		if p.OfPods() {
+			out = append(out, p.Prefix)
+		}
+	}
+	return out
 }
 
 // nodeAddresses returns the addresses that nodes accept as outer sources.
