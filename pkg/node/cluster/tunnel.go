@@ -106,8 +106,9 @@ func (c *Cluster) tunnelStep() upkeep.Step {
 func (c *Cluster) removeTunnel() error {
 	d, err := tunnel.Find()
 	// A node without a tunnel does not need a kernel with routing rules.
-	if _, err := c.cfg.Tunnel.Table.SetRules(nil); err != nil && (d != nil || c.cfg.Tunnel.On) {
-		return err
+	_, failure := c.cfg.Tunnel.Table.SetRules(nil)
+	if failure = errors.Join(failure, route.KeepInMain(nil)); failure != nil && (d != nil || c.cfg.Tunnel.On) {
+		return failure
 	}
 	return errors.Join(err, d.Remove())
 }
@@ -171,6 +172,9 @@ func (c *Cluster) writeTunnel(ctx context.Context, was, now *openTunnel, r *upke
 		return err
 	}
 	if err := c.showMarksToFilter(); err != nil {
+		return err
+	}
+	if err := route.KeepInMain(c.podPrefixes()); err != nil {
 		return err
 	}
 	ruled, err := c.cfg.Tunnel.Table.SetRules(now.sources)
