@@ -119,8 +119,7 @@ func onlyWorks(seen observations, at subject) bool {
 func withChance(s *scenario, m mode, at subject, linux []string) []string {
 	way := s.ways[at.way]
 	byKubeProxy := m.hasKubeProxy() && way.balanced() && (m.audits() || !s.client.isPod())
-	refusal := map[bool]syscall.Errno{true: syscall.EPERM, false: syscall.ECONNREFUSED}[s.client.isNode()]
-	either := []string{errRemovedBackend.Error(), refusal.Error()}
+	either := []string{errRemovedBackend.Error(), s.udpRefusal()}
 	if byKubeProxy && s.event == allGo && s.transport != tcp && (slices.Contains(linux, either[0]) || slices.Contains(linux, either[1])) {
 		return slices.Concat(linux, either)
 	}
@@ -131,6 +130,17 @@ func withChance(s *scenario, m mode, at subject, linux []string) []string {
 		return slices.Concat(linux, []string{hangs}, map[bool][]string{true: {syscall.EADDRNOTAVAIL.Error()}}[s.bound])
 	}
 	return linux
+}
+
+// udpRefusal returns what the client notices when kube-proxy refuses its datagram.
+func (s *scenario) udpRefusal() string {
+	switch {
+	case s.client.isNode():
+		return syscall.EPERM.Error()
+	case s.transport == unconnectedUDP: // the kernel reports no ICMP error to such a socket
+		return hangs
+	}
+	return syscall.ECONNREFUSED.Error()
 }
 
 // mayStallAtOwnPort reports whether a node sends full segments by its own node port, with a backend behind a narrow path.
