@@ -56,6 +56,21 @@ func Rules(family int) ([]netlink.Rule, error) {
 	return Retry(func() ([]netlink.Rule, error) { return netlink.RuleList(family) })
 }
 
+// IPRules lists the routing rules of IPv4 and IPv6, each with its family. The kernel may lack IPv6.
+func IPRules() (all []netlink.Rule, _ error) {
+	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
+		rules, err := Rules(family)
+		if err != nil && !errors.Is(err, unix.EAFNOSUPPORT) {
+			return nil, fmt.Errorf("list the routing rules: %w", err)
+		}
+		for _, r := range rules {
+			r.Family = family
+			all = append(all, r)
+		}
+	}
+	return all, nil
+}
+
 // Neighbours lists the neighbours on a link, or on all links if the index is 0.
 func Neighbours(ifindex, family int) ([]netlink.Neigh, error) {
 	return Retry(func() ([]netlink.Neigh, error) { return netlink.NeighList(ifindex, family) })

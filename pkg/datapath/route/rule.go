@@ -29,67 +29,77 @@ type ownRule struct {
 	table               int
 }
 
-// SetRules makes packets from the sources look into the table first, unless they have MainMark. It removes
-// such rules for other sources, and reports whether a rule was missing.
-func (t Table) SetRules(sources []netip.Prefix) (added bool, _ error) {
-	present, err := listRules()
+// SetRules makes packets from the sources look into the table first, unless they have MainMark. Packets to the pods
+// use the table main, also if another program's rule chooses a table by their source.
+// It removes the rules for other sources and pods, and reports whether one for a source was missing.
+func (t Table) SetRules(sources, pods []netip.Prefix) (added bool, _ error) {
+	present, err := nldump.IPRules()
 	if err != nil {
 		return false, err
 	}
 
-	var wanted []ownRule
-	for _, p := range sources {
-		wanted = append(wanted,
-			ownRule{priority: markPriority, source: p, table: unix.RT_TABLE_MAIN},
-			ownRule{priority: rulePriority, source: p, table: int(t)})
+	toPods, err := rulesToPods(pods, present)
+	if err == nil {
+		_, err = replaceRules(present, toPods, func(priority int) bool { return priority < markPriority })
 	}
-	added, err = replaceRules(present, wanted, func(priority int) bool { return priority == markPriority || priority == rulePriority })
+	if err != nil {
+		return false, fmt.Errorf("set the routing rules for the pod CIDRs: %w", err)
+	}
+
+	added, err = replaceRules(present, t.rulesFrom(sources), func(priority int) bool { return priority == markPriority || priority == rulePriority })
 	if err != nil {
 		return false, fmt.Errorf("set the routing rules for table %d: %w", t, err)
 	}
 	return added, nil
 }
 
-// KeepInMain makes the packets to these prefixes use the table main, although another program's rule chooses a table
-// by their source. Without such a rule it adds none, because each rule slows down all lookups.
-func KeepInMain(prefixes []netip.Prefix) error {
-	present, err := listRules()
-	if err != nil {
-		return err
+func (t Table) rulesFrom(sources []netip.Prefix) (rules []ownRule) {
+	for _, p := range sources {
+		rules = append(rules,
+			ownRule{priority: markPriority, source: p, table: unix.RT_TABLE_MAIN},
+			ownRule{priority: rulePriority, source: p, table: int(t)})
 	}
+	return rules
+}
 
-	// Without a priority, "ip rule add" puts a rule before all others, so no fixed priority is low enough.
-	priorityByBits := map[int]int{}
-	for _, r := range present {
-		if source, ok := foreignSource(r); ok {
-			bits := source.Addr().BitLen()
-			lowest, isKnown := priorityByBits[bits]
-			if !isKnown {
-				lowest = markPriority - 1
+// rulesToPods returns the rules that keep the pods in the table main. Each rule slows down all lookups,
+// so a family without a foreign rule gets none, and neighbouring prefixes share one.
+func rulesToPods(pods []netip.Prefix, present []netlink.Rule) (rules []ownRule, _ error) {
+	for _, bits := range []int{32, 128} {
+		priority, isNeeded := priorityBeforeForeign(present, bits)
+		if !isNeeded {
+			continue
+		}
+
+		var ofFamily netipx.IPSetBuilder
+		for _, p := range pods {
+			if p.Addr().BitLen() == bits {
+				ofFamily.AddPrefix(p)
 			}
-			priorityByBits[bits] = max(0, min(lowest, r.Priority-1))
+		}
+		merged, err := ofFamily.IPSet()
+		if err != nil {
+			return nil, err
+		}
+
+		for _, p := range merged.Prefixes() {
+			rules = append(rules, ownRule{priority: priority, destination: p, table: unix.RT_TABLE_MAIN})
 		}
 	}
+	return rules, nil
+}
 
-	var merged netipx.IPSetBuilder
-	for _, p := range prefixes {
-		merged.AddPrefix(p)
-	}
-	destinations, err := merged.IPSet()
-	if err != nil {
-		return err
-	}
-
-	var wanted []ownRule
-	for _, p := range destinations.Prefixes() {
-		if priority, isNeeded := priorityByBits[p.Addr().BitLen()]; isNeeded {
-			wanted = append(wanted, ownRule{priority: priority, destination: p, table: unix.RT_TABLE_MAIN})
+// priorityBeforeForeign returns a priority before those of all foreign rules for sources of that many bits, if there are any.
+// No fixed one is low enough, because "ip rule add" without a priority puts its rule before all others.
+func priorityBeforeForeign(present []netlink.Rule, bits int) (priority int, found bool) {
+	first := markPriority
+	for _, r := range present {
+		if source, ok := foreignSource(r); ok && source.Addr().BitLen() == bits {
+			first = min(first, r.Priority)
+			found = true
 		}
 	}
-	if _, err := replaceRules(present, wanted, func(priority int) bool { return priority < markPriority }); err != nil {
-		return fmt.Errorf("set the routing rules for the pod CIDRs: %w", err)
-	}
-	return nil
+	return max(0, first-1), found
 }
 
 // replaceRules leaves only the wanted ones among Weir's rules of some priorities. It adds before it removes,
@@ -142,7 +152,7 @@ func (o ownRule) inKernel() *netlink.Rule {
 // RuledSources returns the source prefixes of other programs' rules. It leaves out the rules that
 // also ask for a mark or a device.
 func RuledSources() (out []netip.Prefix, _ error) {
-	rules, err := listRules()
+	rules, err := nldump.IPRules()
 	for _, r := range rules {
 		if p, ok := foreignSource(r); ok {
 			out = append(out, p)
@@ -156,16 +166,4 @@ func foreignSource(r netlink.Rule) (netip.Prefix, bool) {
 	p, ok := prefixOf(r.Src)
 	isPlain := !r.Invert && r.Mark == 0 && r.IifName+r.OifName == ""
 	return p, ok && isPlain && r.Protocol != uint8(protocol)
-}
-
-// listRules returns the routing rules of both families.
-func listRules() (all []netlink.Rule, _ error) {
-	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
-		rules, err := nldump.Rules(family)
-		if err != nil && !errors.Is(err, unix.EAFNOSUPPORT) { // a kernel without IPv6
-			return nil, fmt.Errorf("list the routing rules: %w", err)
-		}
-		all = append(all, rules...)
-	}
-	return all, nil
 }

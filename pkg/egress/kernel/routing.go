@@ -117,16 +117,15 @@ func readRouting(device int) (has routing, err error) {
 }
 
 func readRules() (map[rule]bool, error) {
+	rules, err := nldump.IPRules()
+	if err != nil {
+		return nil, err
+	}
+
 	out := map[rule]bool{}
-	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
-		rules, err := nldump.Rules(family)
-		if err != nil && !errors.Is(err, unix.EAFNOSUPPORT) { // a kernel without IPv6
-			return nil, fmt.Errorf("list the routing rules: %w", err)
-		}
-		for _, r := range rules {
-			if r.Protocol == route.Protocol && (r.Priority == gatewayPriority || r.Priority == podPriority || slices.Contains(steeringMarks, r.Mark)) {
-				out[decodeRule(family, r)] = true
-			}
+	for _, r := range rules {
+		if r.Protocol == route.Protocol && (r.Priority == gatewayPriority || r.Priority == podPriority || slices.Contains(steeringMarks, r.Mark)) {
+			out[decodeRule(r.Family, r)] = true
 		}
 	}
 	return out, nil

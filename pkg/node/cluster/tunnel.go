@@ -106,9 +106,8 @@ func (c *Cluster) tunnelStep() upkeep.Step {
 func (c *Cluster) removeTunnel() error {
 	d, err := tunnel.Find()
 	// A node without a tunnel does not need a kernel with routing rules.
-	_, failure := c.cfg.Tunnel.Table.SetRules(nil)
-	if failure = errors.Join(failure, route.KeepInMain(nil)); failure != nil && (d != nil || c.cfg.Tunnel.On) {
-		return failure
+	if _, err := c.cfg.Tunnel.Table.SetRules(nil, nil); err != nil && (d != nil || c.cfg.Tunnel.On) {
+		return err
 	}
 	return errors.Join(err, d.Remove())
 }
@@ -174,10 +173,7 @@ func (c *Cluster) writeTunnel(ctx context.Context, was, now *openTunnel, r *upke
 	if err := c.showMarksToFilter(); err != nil {
 		return err
 	}
-	if err := route.KeepInMain(c.podPrefixes()); err != nil {
-		return err
-	}
-	ruled, err := c.cfg.Tunnel.Table.SetRules(now.sources)
+	ruled, err := c.cfg.Tunnel.Table.SetRules(now.sources, c.podPrefixes())
 	switch {
 	case was == nil || was.index != now.index:
 	case opened && was.mtu == now.mtu && slices.Equal(was.addresses, now.addresses):

@@ -1,7 +1,6 @@
 package outside
 
 import (
-	"errors"
 	"fmt"
 	"os"
 
@@ -38,12 +37,8 @@ func readNode() (n nodeState, err error) {
 		n.ipsec = n.ipsec || p.Dir <= netlink.XFRM_DIR_FWD // the others are of single sockets
 	}
 
-	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
-		rules, err := nldump.Rules(family)
-		if err != nil && !errors.Is(err, unix.EAFNOSUPPORT) { // a kernel without IPv6
-			return n, fmt.Errorf("list the routing rules: %w", err)
-		}
-		n.rules = append(n.rules, rules...)
+	if n.rules, err = nldump.IPRules(); err != nil {
+		return n, err
 	}
 
 	allTables := &netlink.Route{Table: unix.RT_TABLE_UNSPEC}
