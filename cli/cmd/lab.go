@@ -242,8 +242,11 @@ func labBinaries(cfg *lab.Config, dir string) error {
 		dir = filepath.Dir(self)
 	}
 	cfg.Agent, cfg.Plugin = filepath.Join(dir, "weir-agent"), filepath.Join(dir, "weir-cni")
-	if _, err := os.Stat(cfg.Plugin); err != nil {
-		cfg.Plugin = filepath.Join(dir, "../lib/cni/weir-cni") // as in a package, installed or only unpacked
+	packaged := filepath.Join(dir, "../lib/cni/weir-cni") // in a package, installed or only unpacked
+	_, errBeside := os.Stat(cfg.Plugin)
+	_, errPackaged := os.Stat(packaged)
+	if errBeside != nil && errPackaged == nil {
+		cfg.Plugin = packaged
 	}
 	for _, b := range []string{cfg.Agent, cfg.Plugin} {
 		if _, err := os.Stat(b); err != nil {

@@ -31,7 +31,7 @@ type object struct {
 
 // Footprint lists the directories, processes and pinned maps of a running lab of one node.
 func (l *Lab) Footprint() (Footprint, error) {
-	processes, err := processesIn(filepath.Dir(string(l.Node())))
+	processes, err := processesIn(l.dir)
 	if err != nil {
 		return nil, fmt.Errorf("listing the lab's processes: %w", err)
 	}
@@ -68,19 +68,32 @@ func directory(path string) object {
 	}}
 }
 
-// processesIn finds the other processes in the network namespaces that are bound in a directory.
+// eachFile visits the files below a directory. A running agent may remove one meanwhile, which is no error.
+func eachFile(root string, visit func(path string) error) error {
+	return filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && !entry.IsDir() {
+			err = visit(path)
+		}
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		return err
+	})
+}
+
+// processesIn finds the other processes in the network namespaces that are bound to files below a directory.
+// It looks at all files, because the agent binds the namespace of its proxy in a directory of its own.
 func processesIn(dir string) (found Footprint, err error) {
-	files, err := os.ReadDir(dir)
+	var files []fs.FileInfo
+	err = eachFile(dir, func(path string) error {
+		file, err := os.Lstat(path)
+		if err == nil {
+			files = append(files, file)
+		}
+		return err
+	})
 	if err != nil {
 		return nil, err
-	}
-	var namespaces []fs.FileInfo
-	for _, file := range files {
-		namespace, err := os.Stat(filepath.Join(dir, file.Name()))
-		if err != nil {
-			return nil, err
-		}
-		namespaces = append(namespaces, namespace)
 	}
 
 	entries, err := os.ReadDir("/proc")
@@ -96,7 +109,7 @@ func processesIn(dir string) (found Footprint, err error) {
 		// A process that has just ended has neither of these links.
 		own, _ := os.Stat(filepath.Join("/proc", entry.Name(), "ns/net"))
 		program, _ := os.Readlink(filepath.Join("/proc", entry.Name(), "exe"))
-		if slices.ContainsFunc(namespaces, func(n fs.FileInfo) bool { return os.SameFile(n, own) }) {
+		if slices.ContainsFunc(files, func(file fs.FileInfo) bool { return os.SameFile(file, own) }) {
 			name := fmt.Sprintf("the process %d (%s)", pid, filepath.Base(program))
 			found = append(found, object{name, func() bool { return alive(pid, program) }})
 		}
@@ -104,17 +117,11 @@ func processesIn(dir string) (found Footprint, err error) {
 	return found, nil
 }
 
-// mapsBelow finds the maps that are pinned below a directory. A running agent may remove a pin meanwhile.
+// mapsBelow finds the maps that are pinned below a directory.
 func mapsBelow(root string) (found Footprint, err error) {
-	err = filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
-		if err == nil && !entry.IsDir() {
-			var pinned Footprint
-			pinned, err = mapAt(path)
-			found = append(found, pinned...)
-		}
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
+	err = eachFile(root, func(path string) error {
+		pinned, err := mapAt(path)
+		found = append(found, pinned...)
 		return err
 	})
 	return found, err

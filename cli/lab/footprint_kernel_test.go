@@ -78,3 +78,22 @@ func TestOnlyALabsOwnObjectsAreLeftOver(t *testing.T) {
 	defer cancel()
 	require.Empty(t, footprint.LeftOver(patient))
 }
+
+func TestAProcessInTheNamespaceOfTheProxyBelongsToTheLab(t *testing.T) {
+	env := testutils.Kernel(t)
+	l, err := create(Config{Dir: filepath.Join(t.TempDir(), "own"), BPFRoot: filepath.Join(env.BPFRoot, "own")})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, l.Down(context.Background())) })
+
+	require.NoError(t, os.MkdirAll(filepath.Join(l.dir, "run"), 0o755))
+	ofProxy, err := NewNetns(filepath.Join(l.dir, "run", "proxy.netns"))
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, ofProxy.Remove()) })
+	pid, _ := sleeperIn(t, ofProxy)
+
+	footprint, err := l.Footprint()
+	require.NoError(t, err)
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	require.Contains(t, footprint.LeftOver(ended), fmt.Sprintf("the process %d (sleep)", pid))
+}
