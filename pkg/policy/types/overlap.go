@@ -14,6 +14,11 @@ func (m NameMatch) IsSuffix() bool {
 
 // CommonName returns a name that both patterns select, if there is one. Neither may be AnyName.
 func (m NameMatch) CommonName(other NameMatch) (name string, found bool) {
+	// Most pairs differ in their domains, and callers try all pairs.
+	if a, b := m.ending(), other.ending(); !strings.HasSuffix(a, b) && !strings.HasSuffix(b, a) {
+		return "", false
+	}
+
 	a, b := m.labels(), other.labels()
 	count := max(len(a), len(b))
 	padded := func(labels []string) []string {
@@ -27,8 +32,13 @@ func (m NameMatch) CommonName(other NameMatch) (name string, found bool) {
 	}
 
 	// The merge ignores contradictions, so only the patterns themselves can tell whether it has worked.
-	name = strings.ReplaceAll(strings.Join(merged, "."), "*", "0_0")
+	name = NameMatch(strings.Join(merged, ".")).Example()
 	return name, m.Matches(name) && other.Matches(name)
+}
+
+// ending returns the text after the last star, with which all names that m selects end.
+func (m NameMatch) ending() string {
+	return string(m[strings.LastIndexByte(string(m), '*')+1:])
 }
 
 // labels returns those of the shortest names that m selects.

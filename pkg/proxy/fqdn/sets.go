@@ -88,7 +88,7 @@ func commonNames(patterns []types.NameMatch) (names []string) {
 			continue
 		}
 		for _, other := range patterns {
-			if other == types.AnyName {
+			if other == p || other == types.AnyName {
 				continue
 			}
 			if name, found := p.CommonName(other); found {
