@@ -239,7 +239,8 @@ func (m *Manager) Run(ctx context.Context) {
 			silences++
 		}
 		if silences >= mostSilences {
-			m.cfg.Logger.Warn("The proxy hangs; if the agent has started it, it is replaced now", "error", m.cfg.Host.Stop())
+			failure := m.cfg.Host.Stop()
+			m.cfg.Logger.Warn("The proxy hangs; if the agent has started it, it is replaced now", "error", failure)
 			silences = 0
 		}
 		if pauses.Last > 0 || !errors.Is(err, errEnded) { // a hand-over ends the connection too

@@ -1,7 +1,6 @@
 package cmd
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -31,7 +30,7 @@ func (p *proxy) openSockets() (err error) {
 	case hangs(err): // if it wakes up, it notices the new socket and retires
 		p.log.Warn("the former proxy hangs, so this one opens its own sockets", "error", err)
 		return p.listenForAgent()
-	case errors.Is(err, os.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED):
+	case isAbsent(err):
 		return p.listenForAgent()
 	case err != nil:
 		return fmt.Errorf("take over from the proxy at %s: %w", p.socket, err)

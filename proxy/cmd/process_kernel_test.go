@@ -128,6 +128,7 @@ var withName = wire.Message{Policy: &wire.Policy{Revision: 1, NameSets: []types.
 func TestASuccessorReplacesAProxyThatHangs(t *testing.T) {
 	n := newNode(t, testutils.Kernel(t))
 	require.NoError(t, ping(n.socket), "a proxy that waits for the first rule has no socket")
+	require.Error(t, ping(filepath.Join(os.DevNull, "proxy.sock")), "no proxy can ever be asked there")
 	frozen := n.start()
 	n.call(withName)
 	require.NoError(t, ping(n.socket))

@@ -51,7 +51,7 @@ func Execute(args []string, stdout, stderr io.Writer) int {
 	case err == nil && *showVersion:
 		fmt.Fprintln(stdout, "weir-proxy", version.String())
 		return 0
-	case err == nil && *healthChecks+*pingSocket != "":
+	case err == nil && (*healthChecks != "" || *pingSocket != ""):
 		if flags.NFlag() > 1 || flags.NArg() > 0 {
 			err = errors.New("give --health-checks or --ping alone")
 		}

@@ -139,12 +139,16 @@ func (t *Table) evict(c *client) {
 	for _, e := range c.entries {
 		t.readUse(e)
 	}
-	lastUse := func(r ownRecord) uint64 {
+
+	lastUse := func(r ownRecord) uint32 {
 		used := r.usedUntil - min(r.usedUntil, t.idle())
-		return uint64(max(r.Seen, used))<<32 | uint64(r.serial)
+		return max(r.Seen, used)
 	}
 	candidates := c.findOwn(func(_ *entry, r *record) bool { return r.serial != t.answers }) // not those of the present answer
-	slices.SortFunc(candidates, func(a, b ownRecord) int { return cmp.Compare(lastUse(a), lastUse(b)) })
+	slices.SortFunc(candidates, func(a, b ownRecord) int {
+		// Times are whole seconds, so the order of the answers decides within one.
+		return cmp.Or(cmp.Compare(lastUse(a), lastUse(b)), cmp.Compare(a.serial, b.serial))
+	})
 
 	for _, old := range candidates[:min(len(candidates), c.used[classOwn]/8)] {
 		t.remove(old.entry, func(r *record) bool { return r == old.record })
