@@ -203,6 +203,7 @@ func (s *site) chatter(t *testing.T) (rounds func(int64), stop func()) {
 // lossless runs a step under traffic between all pods. No datagram may be lost, and no connection may end.
 func (s *site) lossless(step func(*testing.T)) func(*testing.T) {
 	return func(t *testing.T) {
+		defer s.deepenQueues(t)()
 		ctx, cancel := context.WithCancel(t.Context())
 		var streams sync.WaitGroup
 		var datagrams atomic.Int64
@@ -217,10 +218,10 @@ func (s *site) lossless(step func(*testing.T)) func(*testing.T) {
 				tcp, udp := dialBoth(t, from.Netns, pods[(i+1)%len(pods)].Netns, to)
 				streams.Go(func() { assert.NoError(t, echoStream(ctx, tcp), "TCP from %s to %s", from.Name, to) })
 				streams.Go(func() {
-					sent, echoed := countDatagrams(ctx, udp)
-					assert.Equal(t, sent, echoed, "datagrams from %s to %s", from.Name, to)
+					sent, lost := countDatagrams(ctx, udp)
+					assert.Empty(t, lost, "of %d datagrams from %s to %s, those of these times got no echo", sent, from.Name, to)
 					assert.Positive(t, sent)
-					datagrams.Add(echoed)
+					datagrams.Add(int64(sent - len(lost)))
 				})
 			}
 		}
@@ -265,24 +266,40 @@ func gap() time.Duration {
 }
 
 // countDatagrams sends small ones, and every fourth so large that it fits only the tunnel without encryption.
-func countDatagrams(ctx context.Context, c net.Conn) (sent, echoed int64) {
-	var received atomic.Int64
+// Each begins with its time, so the lost ones can be found in the agents' logs.
+func countDatagrams(ctx context.Context, c net.Conn) (sent int, lost []string) {
+	const clock = "15:04:05.000000"
+	var mu sync.Mutex
+	awaited := map[string]bool{}
 	go func() {
 		for buffer := make([]byte, 4096); ; {
 			if _, err := c.Read(buffer); err == nil {
-				received.Add(1)
+				mu.Lock()
+				delete(awaited, string(buffer[:len(clock)]))
+				mu.Unlock()
 			} else if errors.Is(err, net.ErrClosed) {
 				return
 			}
 		}
 	}()
-	message := []byte(strings.Repeat(secret+"stream ", 100))
+
+	text := strings.Repeat(secret+"stream ", 100)
 	for running := true; running; sent++ {
-		_, _ = c.Write(message[:[]int{1380, 20, 20, 20}[sent%4]])
+		now := time.Now().UTC().Format(clock)
+		mu.Lock()
+		awaited[now] = true
+		mu.Unlock()
+		_, _ = io.WriteString(c, (now + text)[:[]int{1380, 40, 40, 40}[sent%4]])
 		running = wait.Sleep(ctx, gap())
 	}
-	box.Soon(5*time.Second, 10*time.Millisecond, func() bool { return received.Load() >= sent })
-	return sent, received.Load()
+
+	box.Soon(5*time.Second, 10*time.Millisecond, func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		lost = slices.Sorted(maps.Keys(awaited))
+		return len(lost) == 0
+	})
+	return sent, lost
 }
 
 func echoStream(ctx context.Context, c net.Conn) error {
