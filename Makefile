@@ -40,6 +40,7 @@ PODMAN_DEBS := podman crun libseccomp-dev pkgconf
 # Encryption on a kernel without WireGuard.
 WIREGUARD_DEBS := wireguard-go wireguard-tools
 DEBS_chained := runc
+DEBS_cluster := dbus-daemon dbus-system-bus-common python3-firewall python3-nftables
 DEBS_compat := protobuf-compiler libprotobuf-dev
 DEBS_docs := $(DOCS_DEBS) $(BROWSER_DEBS) bind9-dnsutils
 DEBS_egress := $(WIREGUARD_DEBS)
@@ -81,6 +82,7 @@ help: # list the targets
 
 deps: debs npm # install Go, the missing Debian packages and the Kubernetes programs for tests, mount bpffs
 	@test/kube/programs.sh
+	@test/cluster/with-firewalls.sh
 	@install/tool.sh nfpm >/dev/null
 	@$(GO) build -C install/oci -o /dev/null . $(QUIET)
 
@@ -161,6 +163,7 @@ e2e-deps: go bpffs $(if $(filter $(SUBJECT),$(WITH_NPM)),npm)
 	$(if $(filter $(SUBJECT),$(SUBJECTS)),,$(error give no SUBJECT, or one of: $(SUBJECTS)))
 	@install/debs.sh $(TEST_DEBS) $(DEBS_$(SUBJECT))
 	@$(if $(filter $(SUBJECT),$(WITHOUT_KUBE)),,test/kube/programs.sh)
+	@$(if $(filter $(SUBJECT),cluster),test/cluster/with-firewalls.sh)
 endif
 
 e2e: e2e-deps build ## all end-to-end tests; SUBJECT=services and RUN=REGEXP choose some (root)

@@ -10,6 +10,7 @@
  */
 #include "lib/common.h"
 #include "lib/netfilter.h"
+#include "lib/origin.h"
 #include "lib/ports.h"
 #include "lib/related.h"
 
@@ -85,8 +86,7 @@ static __always_inline void identify_forwarded(const struct packet *p, __be16 cl
 {
 	__u32 *first;
 
-	if ((*identity != IDENTITY_REMOTE_NODE && *identity != IDENTITY_KUBE_APISERVER) ||
-	    (p->protocol != IPPROTO_TCP && p->protocol != IPPROTO_UDP))
+	if (!is_other_node(*identity) || (p->protocol != IPPROTO_TCP && p->protocol != IPPROTO_UDP))
 		return;
 	first = only_element(&weir_hostfwd);
 	if (!first || !*first || !is_forwarded_port(client_port))
@@ -112,8 +112,14 @@ OUT_OF_LINE int identify_ends(struct packet *p, const struct visit *v)
 	p->origin = pod && pod->ifindex != v->ifindex && !v->from_proxy ? ORIGIN_FORGED : ORIGIN_OUTSIDE;
 	p->dst_identity = IDENTITY_HOST;
 	identify_peer(p->saddr, p->family, p->origin, &p->src_identity, &p->src_prefix_identity);
-	if (!p->reply)
-		identify_forwarded(p, p->sport, &p->src_identity, &p->src_prefix_identity);
+	if (p->reply)
+		return 0;
+
+	identify_forwarded(p, p->sport, &p->src_identity, &p->src_prefix_identity);
+	if (is_other_node(p->src_identity) && origin_by_ttl(p)) { /* a pod whose node has no host policy */
+		p->src_identity = IDENTITY_UNKNOWN_POD;
+		p->src_prefix_identity = 0;
+	}
 	return 0;
 }
 
@@ -168,7 +174,7 @@ static __always_inline bool is_tunnel(const struct packet *p)
 	if (!port || !*port || *port != bpf_ntohs(p->dport))
 		return false;
 	identify_remote(p->hook == DIR_EGRESS ? p->daddr : p->saddr, p->family, ORIGIN_OUTSIDE, &identity, &prefix_identity);
-	return identity == IDENTITY_REMOTE_NODE || identity == IDENTITY_KUBE_APISERVER;
+	return is_other_node(identity);
 }
 
 /* Whether a packet belongs to a known flow. A SYN never does. */

@@ -31,6 +31,7 @@
 #ifndef ROUTER
 #include "lib/fastpath.h"
 #endif
+#include "lib/filtered.h"
 #include "lib/hairpin.h"
 #include "lib/lb.h"
 #include "lib/neighbour.h"
@@ -96,6 +97,8 @@ int weir_from_container(struct __sk_buff *skb)
 	skb->tc_index = weir_endpoint_id;
 	if (take_reinjected(skb))
 		return TC_ACT_UNSPEC;
+#else
+	clear_note(skb);
 #endif
 	/* This is is_own4 without its pull, which the fast path could not use and would have to jump over. */
 	if (is_enabled(FAMILY_V4) && skb->protocol == bpf_htons(ETH_P_IP) && (void *)(saddr + 1) <= frame_end(skb) && ipv4 && *saddr == ipv4)
@@ -234,6 +237,8 @@ static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, cons
 			p->stack = IS_ROUTER ? CT_STACK : way_out(p, e);
 		}
 	}
+	if (!IS_CHAINED && !IS_ROUTER)
+		filter_local(p, e, &j);
 	if (!IS_CHAINED && !IS_ROUTER && unlikely(p->sport == bpf_htons(DNS_PORT))) /* deliver_local skips the client's hook */
 		watch_answer(skb, p, e, &j);
 	peer = j.responder.endpoint;
@@ -242,7 +247,7 @@ static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, cons
 		return err;
 	err = within_bandwidth(skb, p, &key, owner, DIR_EGRESS);
 #ifdef ENABLE_L7
-	if (p->leg != LEG_DIRECT && !err)
+	if (p->leg != LEG_DIRECT && !err && (IS_CHAINED || IS_ROUTER || !to || !p->stack || (p->l7 & L7_LATE)))
 		return lb_translate(skb, p, false) ?: deliver_proxy(skb, p);
 #endif
 	if (IS_CHAINED) /* the other plugin delivers it */
@@ -251,6 +256,8 @@ static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, cons
 		err = lb_translate(skb, p, to && !p->stack);
 	if (unlikely(err))
 		return err;
+	if (!IS_ROUTER && to && unlikely(p->stack))
+		note_judged(skb, p);
 	if (IS_ROUTER || unlikely(p->stack))
 		return deliver_node(skb); /* a pod's own program sees to its limit */
 	if (!to)
@@ -432,16 +439,20 @@ static __always_inline int to_ip(struct __sk_buff *skb, struct packet *p, const 
 	/* A pod of this node whose packet came through the node's stack. */
 	from = lookup_endpoint(p->saddr, family);
 	if (from) {
-		if (unlikely(!may_speak_for(ingress_link(skb, from), from))) {
+		if (unlikely(!may_speak_for(ingress_link(skb, from), from)) && !is_judged_piece(skb, p)) {
 			p->origin = ORIGIN_FORGED;
 			return -DROP_FORGED_POD;
 		}
 		if (!read_side(&j.initiator, from->id))
 			return -DROP_NO_CONFIG;
+		if (!IS_CHAINED && !IS_ROUTER)
+			follow_note(skb, p);
 	} else if (!made_here(skb, p)) {
 		p->origin = ORIGIN_OUTSIDE;
 #ifdef CHAINED
 		p->origin |= forwarded_origin(skb, p);
+#else
+		p->origin |= origin_by_ttl(p);
 #endif
 	}
 	if (unlikely(p->fragment)) {
@@ -463,7 +474,7 @@ static __always_inline int to_ip(struct __sk_buff *skb, struct packet *p, const 
 #endif
 	err = admit(skb, p, family, &key, e, &j);
 #ifdef ENABLE_L7
-	if (p->leg != LEG_DIRECT && !err) /* the proxy answers through the stack, so a SYN goes there first */
+	if (p->leg != LEG_DIRECT && !(p->l7 & L7_FROM_PROXY) && !err) /* the proxy answers through the stack, so a SYN goes there first */
 		return is_from_uplink(skb) && is_syn(p->tcp_flags) ? TC_ACT_OK : deliver_proxy(skb, p);
 #endif
 	if ((p->lb & LB_REPLY) && !err)

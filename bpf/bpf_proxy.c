@@ -51,7 +51,9 @@ static __always_inline int from_proxy(struct __sk_buff *skb, struct packet *p, c
 		return err;
 	if (!IS_CHAINED && !peer && skb->mark == MARK_BYPASSED) /* a reset of refuse_for_proxy; the veth clears the proxy's own marks */
 		return deliver_neighbour(skb, family, NULL);
-	/* The stack must undo its translation of a flow between two local pods. */
+	/* The stack must undo its translation of a flow between two local pods, or see both directions. */
+	if (!IS_CHAINED && peer && source && p->stack)
+		note_judged(skb, p);
 	if (!peer || (source && p->stack))
 #ifdef CHAINED
 		return send_as_pod(skb, lookup_config(source));
@@ -74,6 +76,8 @@ int weir_from_proxy(struct __sk_buff *skb)
 	struct packet p = { .l7 = L7_FROM_PROXY };
 	int ret = -DROP_UNKNOWN_L3;
 
+	if (!IS_CHAINED)
+		clear_note(skb);
 	if (skb->protocol == bpf_htons(ETH_P_IP))
 		ret = from_proxy(skb, &p, FAMILY_V4);
 	else if (skb->protocol == bpf_htons(ETH_P_IPV6))

@@ -13,13 +13,6 @@
 #define INDEX_PRESUMED 0x8000
 #define sender_of(skb) ((skb)->tc_index & ~INDEX_PRESUMED)
 
-static __always_inline bool has_flag(__u32 endpoint, __u32 flag)
-{
-	const struct endpoint_config *config = lookup_config(endpoint);
-
-	return config && (config->flags & flag);
-}
-
 /* Whether kube-proxy chooses the backends of the endpoint's new flows, so that no packet of them changes here. */
 OUT_OF_LINE int is_passive(__u32 endpoint)
 {

@@ -105,11 +105,10 @@ OUT_OF_LINE int note_passive_sender(struct __sk_buff *skb, struct packet *p, str
 	return 0;
 }
 
-/* ORIGIN_FORWARDED if a packet that no local pod has sent has the TTL of a masqueraded client, else 0.
- * It has no jumps, which would double the verifier's paths. */
+/* origin_by_ttl for a packet that no local pod has sent, else 0. */
 static __always_inline __u8 forwarded_origin(const struct __sk_buff *skb, const struct packet *p)
 {
-	return (opaque((__u64)p->ttl - (FORWARDED_TTL + 1)) >> 63 & is_equal(skb->tc_index, 0)) * ORIGIN_FORWARDED;
+	return origin_by_ttl(p) * is_equal(skb->tc_index, 0);
 }
 
 /* Notes that a process of the node has connected to a Service, which the kubelet's probes never do. */

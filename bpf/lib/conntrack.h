@@ -55,13 +55,8 @@ static __always_inline bool account(struct ct_entry *e, const struct packet *p, 
 {
 	__u32 old = e->flags, flags = old | reply * CT_SEEN_REPLY, until = e->expires, expires;
 
-#ifdef CHAINED
 	e->packets += 1 - p->counted;
 	e->bytes += (1 - p->counted) * p->length;
-#else
-	e->packets++;
-	e->bytes += p->length;
-#endif
 	if (p->protocol == IPPROTO_TCP) {
 		const __u32 open = CT_SEEN_REPLY | CT_ESTABLISHED;
 
@@ -380,7 +375,7 @@ static __always_inline int track(struct __sk_buff *skb, struct packet *p, const 
 				p->origin = origin_of(e);
 				turn(j);
 			} else {
-				p->origin |= origin_of(e) & FORWARDED_BIT;
+				p->origin |= origin_of(e) & ORIGIN_FORWARDED;
 			}
 			return judge_again(skb, p, key, e, j) ?: back_up_flow(key, family, find_flow(key, family));
 		}

@@ -12,6 +12,13 @@ static __always_inline struct endpoint_config *lookup_config(__u32 endpoint)
 	return bpf_map_lookup_elem(&weir_epconfig, &endpoint);
 }
 
+static __always_inline bool has_flag(__u32 endpoint, __u32 flag)
+{
+	const struct endpoint_config *config = lookup_config(endpoint);
+
+	return config && (config->flags & flag);
+}
+
 /* An IPv6 address on the stack must be aligned to 8. */
 static __always_inline bool has_address(const struct endpoint_config *config, const __be32 *addr, const __u8 family)
 {

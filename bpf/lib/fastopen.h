@@ -2,6 +2,7 @@
 /* The fast path for a SYN that policy allows at the first stage. See fastpath.h. */
 #pragma once
 #include "fastflow.h"
+#include "filtered.h"
 
 /* By family and last byte of an address: the id of the local pod that a SYN last went to. */
 HINT __u16 recent_pods[2][256];
@@ -95,7 +96,7 @@ static __always_inline bool fast_open(struct __sk_buff *skb, const void *frame, 
 	f->to = find_pod(t.daddr, family, &peer);
 	if (f->to) {
 		j.responder = side_of(f->to, peer);
-		if (!is_fast_peer(f->to, t.daddr, family) || !identify_local(f->to, &t.dst_identity, &t.dst_prefix_identity))
+		if (is_filtered() || !is_fast_peer(f->to, t.daddr, family) || !identify_local(f->to, &t.dst_identity, &t.dst_prefix_identity))
 			return false;
 	} else {
 		if (peer || (!backend && is_for_service(frame, family, IPPROTO_TCP, true)))

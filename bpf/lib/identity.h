@@ -3,6 +3,7 @@
 #pragma once
 #include "address.h"
 #include "clients.h"
+#include "config.h"
 #include "maps.h"
 #include "parse.h"
 
@@ -32,13 +33,19 @@ static __always_inline bool is_world(__u32 identity)
 	return identity == IDENTITY_WORLD_IPV4 || identity == IDENTITY_WORLD_IPV6 || identity >= 1 << 24;
 }
 
+static __always_inline bool is_other_node(__u32 identity)
+{
+	return identity == IDENTITY_REMOTE_NODE || identity == IDENTITY_KUBE_APISERVER;
+}
+
 static __always_inline bool is_node(__u32 identity)
 {
-	return identity == IDENTITY_HOST || identity == IDENTITY_REMOTE_NODE || identity == IDENTITY_KUBE_APISERVER;
+	return identity == IDENTITY_HOST || is_other_node(identity);
 }
 
 /* For an address that no local pod has. One that the trie does not know is the world. So
- * is the node's own, except in packets that were made on the node. */
+ * is the node's own, except in packets that were made on the node. A client that another node has
+ * masqueraded is one of its pods, or in chained mode an outside one. */
 static __always_inline void identify_remote(const __be32 *addr, __u8 family, __u8 origin, __u32 *identity,
 					    __u32 *prefix_identity)
 {
@@ -55,11 +62,15 @@ static __always_inline void identify_remote(const __be32 *addr, __u8 family, __u
 	entry = bpf_map_lookup_elem(&weir_ipcache, &key);
 	if (!entry)
 		return;
-	if ((origin & FORWARDED_BIT) && is_node(entry->identity)) {
+	if (IS_CHAINED && (origin & ORIGIN_FORWARDED) && is_node(entry->identity)) {
 		*prefix_identity = family == FAMILY_V4 ? IDENTITY_FORWARDED_IPV4 : IDENTITY_FORWARDED_IPV6;
 		return;
 	}
-	if (entry->identity != IDENTITY_HOST || origin != ORIGIN_OUTSIDE)
+	if ((origin & ORIGIN_FORWARDED) && is_other_node(entry->identity)) {
+		*identity = IDENTITY_UNKNOWN_POD;
+		return;
+	}
+	if (entry->identity != IDENTITY_HOST || !(origin & ORIGIN_OUTSIDE))
 		*identity = entry->identity;
 	*prefix_identity = entry->prefix_identity;
 }
@@ -143,7 +154,9 @@ static __always_inline void identify_client(struct packet *p)
 		identity = entry->identity;
 		where = entry->prefix_identity;
 	}
-	if (!is_world(identity)) /* the address has gone to a pod or a node since */
+	if (is_node(identity)) /* it keeps only the rights of its address */
+		identity = p->family == FAMILY_V4 ? IDENTITY_WORLD_IPV4 : IDENTITY_WORLD_IPV6;
+	if (!is_world(identity)) /* the address has gone to a pod since */
 		return;
 
 	*(from_client ? &p->src_identity : &p->dst_identity) = identity;

@@ -13,6 +13,7 @@
 #pragma once
 #include <linux/pkt_cls.h>
 #include "identity.h"
+#include "origin.h"
 #include "tunnel.h"
 
 #define LABEL_PREFIX 0x5802 /* the first two bytes of the MAC */
@@ -116,18 +117,22 @@ OUT_OF_LINE int finish_announcement(struct __sk_buff *skb)
 	return TC_ACT_UNSPEC;
 }
 
-/* Whether policy may judge a flow by this address. A node must not lend the rights of a pod, a node or an API server. */
-OUT_OF_LINE int may_be_client(const struct lb_addr *client)
+/* Whether policy may judge the packet's flow by this address. A node must not lend the rights of a pod or of an
+ * outside API server. The address of a node does not count for a pod that it has masqueraded. */
+OUT_OF_LINE int may_be_client(const struct packet *p, const struct lb_addr *client)
 {
 	struct ipcache_key key = { .prefixlen = 160 };
+	__u32 identity, prefix_identity;
 
-	if (!client || !client->family)
+	if (!p || !client || !client->family)
 		return false;
+	identify_remote(client->addr, client->family, ORIGIN_HERE, &identity, &prefix_identity);
+	if (is_node(identity))
+		return !origin_by_ttl(p);
+
 	key.family = client->family;
 	copy_address(key.ip6, client->addr);
-	if (bpf_map_lookup_elem(&weir_apiservers, &key))
-		return false;
-	return client->family == FAMILY_V4 ? is_beyond_cluster(client->addr, FAMILY_V4) : is_beyond_cluster(client->addr, FAMILY_V6);
+	return is_world(identity) && !is_forwarded_client(prefix_identity) && !bpf_map_lookup_elem(&weir_apiservers, &key);
 }
 
 /* Deletes one leg of the packet's flow, if it was judged by a client's address. */
@@ -171,7 +176,7 @@ OUT_OF_LINE int record_client(const struct packet *p, const struct lb_addr *clie
 		delete_backup((void *)&key);
 		bpf_map_delete_elem(table, &key);
 	}
-	if (!may_be_client(client))
+	if (!may_be_client(p, client))
 		return 0;
 
 	record.to = *client;

@@ -64,6 +64,7 @@ static __always_inline int read_ipv4(struct bpf_dynptr *bytes, struct packet *p)
 	p->saddr[0] = ip.saddr;
 	p->daddr[0] = ip.daddr;
 	p->protocol = ip.protocol;
+	p->ttl = ip.ttl;
 	p->l4 = ip.ihl << 2;
 	if (ip.frag_off & bpf_htons(0x1fff))
 		p->fragment = FRAGMENT_LATER;
@@ -81,6 +82,7 @@ static __always_inline int read_ipv6(struct bpf_dynptr *bytes, struct packet *p)
 	copy_address(p->saddr, ip.saddr.in6_u.u6_addr32);
 	copy_address(p->daddr, ip.daddr.in6_u.u6_addr32);
 	p->protocol = ip.nexthdr;
+	p->ttl = ip.hop_limit;
 	p->l4 = sizeof(ip);
 	for (int i = 0; i < MAX_EXTENSIONS && is_extension(p->protocol); i++) {
 		barrier(); /* the verifier then forgets the offset, and has only one state for each round */

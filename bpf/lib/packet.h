@@ -39,7 +39,8 @@ struct packet {
 	__u8 origin; /* enum origin, of the end that is not the owner */
 	__u8 quoted; /* not the packet at hand but the one that it quotes, an ICMP error */
 
-	__u8 untold;    /* its drop is only counted */
+	__u8 untold : 1;  /* its drop is only counted */
+	__u8 counted : 1; /* the sender's hook has counted it in its flow */
 	__u8 direction; /* of the decision */
 	__u16 endpoint; /* that decided */
 #ifdef ENABLE_L7
@@ -49,7 +50,6 @@ struct packet {
 	__u32 named;      /* as in the conntrack entry */
 #endif
 #ifdef CHAINED
-	__u8 counted;    /* the sender's hook has counted it in its flow */
 	__u8 presumed;   /* the flags EVENT_* of a flow that kube-proxy translates, or 0 */
 	__u8 exempt;     /* 1: a new flow gets CT_EXEMPT */
 #endif
@@ -82,7 +82,7 @@ struct packet {
 #define LB_NO_RULE   (1u << 6) /* the last question was denied by the default */
 #define LB_AS_CALLED (1u << 7) /* the responder is the address that the client has called */
 
-/* Chained mode: a node sends the clients that it masquerades with at most this TTL; see types.ForwardedTTL. */
+/* A node sends the clients that it masquerades towards other nodes with at most this TTL; see types.ForwardedTTL. */
 #define FORWARDED_TTL 40
 
 /* What a packet's way says of the end whose address it is. */
@@ -92,10 +92,3 @@ enum origin {
 	ORIGIN_FORGED = 2,  /* nor by the pod whose address it is */
 	ORIGIN_FORWARDED = 4, /* a bit beside ORIGIN_OUTSIDE: if the address is any node's, that node has masqueraded a client */
 };
-
-/* ORIGIN_FORWARDED in the programs that set it, else 0. */
-#ifdef CHAINED
-#define FORWARDED_BIT ORIGIN_FORWARDED
-#else
-#define FORWARDED_BIT 0
-#endif

@@ -56,6 +56,7 @@ struct endpoint_config {
 #define CONFIG_AUDIT (1u << 0) /* what a rule denies is let through and told of */
 #define CONFIG_QUIET (1u << 1) /* what a rule allows is not told of */
 #define NODE_CONFIG 0 /* no endpoint has this id; its flags hold for the whole node */
+#define CONFIG_FILTERED (1u << 7) /* only of NODE_CONFIG: see filtered.h */
 #define CONFIG_HOST (1u << 13) /* only of NODE_CONFIG: a host policy selects the node; see bpf_host.c */
 #define CONFIG_REJECT (1u << 14) /* only of NODE_CONFIG: a pod's denied packet is answered */
 #define CONFIG_LIMITED (1u << 15) /* weir_bandwidth has a limit for the endpoint; not a setting */

@@ -73,6 +73,7 @@ func (c *Config) validateCluster() (err error) {
 	c.SocketLB = c.SocketLB || s.NodePorts
 	s.KubeProxy = !s.NodePorts && c.kubernetes.on()
 	s.Chained = c.chained
+	s.OpenFirewall = c.AcceptForward
 	s.Pools = nil // the settings are validated again when the API server has completed them
 	for _, p := range []netip.Prefix{c.pool.v4, c.pool.v6} {
 		if p.IsValid() {
@@ -99,7 +100,6 @@ func (c *Config) validateCluster() (err error) {
 func (c *Config) validateTunnel() error {
 	t := &c.cluster.Tunnel
 	t.On, t.IPv6 = c.Routing == "vxlan", c.TunnelUnderlay == "ipv6"
-	t.OpenFirewall = c.AcceptForward
 	t.ReplacesPlugins = c.CNIExclusive && c.kubernetes.on()
 	switch {
 	case !t.On && c.Routing != "auto":

@@ -181,7 +181,7 @@ func (c *Config) flags() *pflag.FlagSet {
 	fs.DurationVar(&c.PolicyCheck, "policy-check", 10*time.Second, "how often programs, maps, pins and the links of pods are checked and repaired; a map waits one more interval for each 5,000 entries, five at most")
 	fs.DurationVar(&c.NodeCheck, "node-check", 3*time.Second, "how often the agent's changes to the node (settings, addresses, routes, CNI configuration) are checked and restored; addresses and routes only if the kernel announced a change, and at every 20th check")
 	fs.BoolVar(&c.AllowPoolOverlap, "allow-pool-overlap", false, "start even if a pool contains the network of the default gateway's link; addresses of the node, its router and known nodes are not leased")
-	fs.BoolVar(&c.AcceptForward, "accept-forward", true, "accept the forwarded packets of pods, Services and egress gateways before a firewall's default drops them; false: the firewall lists what pods may reach")
+	fs.BoolVar(&c.AcceptForward, "accept-forward", true, "accept the forwarded packets of pods, Services and egress gateways, the tunnel, and the pods' calls to the API server before a firewall's default drops them; false: the firewall lists what pods may reach")
 	fs.BoolVar(&c.TCX, "tcx", true, "attach the programs of pods by TCX, which is faster, when no pods are being added or deleted (needs Linux 6.6); false: attach them by cls_bpf")
 	fs.Uint32Var(&c.BackendEntries, "backend-entries", 131072, "backends of all Services, counted for each port and address; a change applies at the next boot of the node")
 	fs.Uint32Var(&c.IPCacheEntries, "ipcache-entries", 512000, "prefixes in the ipcache map; may be changed at any restart")

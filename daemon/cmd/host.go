@@ -37,6 +37,7 @@ func (c *Config) validateHost() error {
 	h.EncryptionPort = c.encryptionPort()
 	h.EgressPort = c.egress.usedPort()
 	h.Chained = c.chained.On
+	c.cluster.HostPolicy = h.Mode.On()
 	return nil
 }
 

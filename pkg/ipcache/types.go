@@ -65,14 +65,22 @@ type Entry struct {
 	Resource       string // the owner; empty for a prefix of the policy
 }
 
+// Origin is what the programs know of the client of a connection, beside its address.
+type Origin struct {
+	Outside, Forwarded, ByClient bool // as in ctmap.Flow
+	Chained                      bool // the node is in chained mode
+}
+
 // OfClient returns the entry by which the programs judge the client of a connection, whose address has this entry.
-// outside and forwarded are those of ctmap.Flow.
-func (e Entry) OfClient(a netip.Addr, outside, forwarded bool) Entry {
-	switch {
-	case forwarded && identity.IsNode(e.Identity):
+func (e Entry) OfClient(a netip.Addr, o Origin) Entry {
+	switch isOwn := e.Identity == identity.ReservedHost; {
+	case !identity.IsNode(e.Identity):
+	case o.Forwarded && o.Chained:
 		e.Identity, e.PrefixIdentity = WorldOf(a), identity.ForwardedOf(a)
-	case outside && e.Identity == identity.ReservedHost:
+	case o.ByClient, o.Outside && isOwn:
 		e.Identity = WorldOf(a)
+	case o.Forwarded && !isOwn:
+		e.Identity, e.PrefixIdentity = identity.ReservedUnknownPod, 0
 	}
 	return e
 }

@@ -103,6 +103,9 @@ func (x *Explainer) recordedEnd(p gen.EventPeer, seen time.Time) (target.End, er
 			client.PrefixIdentity, client.Masqueraded = where, false
 		}
 		return client, nil
+	case had.HasReserved(history.UnknownPod) && identity.IsNode(now.Identity): // that node has masqueraded the pod
+		now.Identity, now.PrefixIdentity = identity.ReservedUnknownPod, 0
+		now.Labels = x.labelsOf(now.Identity)
 	case !identity.IsNode(now.Identity) && (had.HasReserved(labels.NameHost) || had.HasReserved(labels.NameRemoteNode)): // the node is gone
 		now = x.address(addr)
 		now.Identity = identity.ReservedRemoteNode

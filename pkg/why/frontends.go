@@ -94,13 +94,13 @@ func (x Explainer) hostPorts(at workload.Frontend, node string) (found []*fronte
 		return nil
 	}
 
-	for p := range x.Pods.Tables.Pods.All(x.Pods.Tables.DB.ReadTxn()) {
+	pods, _ := x.Pods.Tables.PodsWithHostPorts(x.Pods.Tables.DB.ReadTxn())
+	for p := range pods {
 		for _, h := range p.HostPorts {
 			if h.Port != at.Addr.Port() || h.Proto != at.Proto {
 				continue
 			}
-			listens := !h.Addr.IsValid() || h.Addr == at.Addr.Addr() || (h.Addr.IsUnspecified() && h.Addr.Is4() == at.Addr.Addr().Is4())
-			if listens && cmp.Or(p.Node, x.Pods.Node) == node && !p.Ended() {
+			if h.ListensAt(at.Addr.Addr()) && cmp.Or(p.Node, x.Pods.Node) == node {
 				backend := target.Backend{Pod: p.Key(), Port: h.Target}
 				found = append(found, &frontend{Frontend: at, kind: loadbalancer.HostPort, node: node, pod: backend})
 			}

@@ -265,8 +265,11 @@ func (w way) sources() []target.End {
 // knownOrForwarded returns the source that policy sees of a client whose address the entry node replaces.
 func (w way) knownOrForwarded() []target.End {
 	client, knows := w.asked.From, w.Frontends.KnowsClients
-	isOutside := client.Labels.HasWorld() && !client.Labels.HasReserved(labels.NameKubeAPIServer)
-	if isOutside && w.Proto != types.ProtoSCTP && hasOwnNetwork(w.backend) && knows != nil && knows() {
+	switch {
+	case w.Proto == types.ProtoSCTP || !hasOwnNetwork(w.backend) || knows == nil || !knows():
+	case identity.IsNode(client.Identity):
+		return []target.End{w.masqueraded(client.Addr)}
+	case client.Labels.HasWorld() && !client.Labels.HasReserved(labels.NameKubeAPIServer):
 		return []target.End{client}
 	}
 	return w.forwarded()

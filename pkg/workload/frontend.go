@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"net/netip"
 
 	"github.com/weirnet/weir/pkg/types"
@@ -14,6 +15,11 @@ type Frontend struct {
 
 // String prints for example "10.96.0.10:53/UDP".
 func (f Frontend) String() string { return f.Addr.String() + "/" + f.Proto.String() }
+
+// Compare orders frontends by address, port and protocol.
+func (f Frontend) Compare(other Frontend) int {
+	return cmp.Or(f.Addr.Compare(other.Addr), cmp.Compare(f.Proto, other.Proto))
+}
 
 // AtAnyNode returns the frontend with the unspecified address of its family, which stands for the addresses of all nodes.
 func (f Frontend) AtAnyNode() Frontend {

@@ -84,6 +84,11 @@ type HostPort struct {
 	Port, Target uint16
 }
 
+// ListensAt reports whether the port is served at an address of its node.
+func (h HostPort) ListensAt(a netip.Addr) bool {
+	return !h.Addr.IsValid() || h.Addr == a || (h.Addr.IsUnspecified() && h.Addr.Is4() == a.Is4())
+}
+
 // Namespace is a row of the table "namespaces".
 type Namespace struct {
 	Name   string

@@ -16,6 +16,8 @@ import (
 // n1 leads its port 30002 to pod a, at each of its addresses.
 func (p tunnelPair) nodesReachHostPorts(t *testing.T) {
 	const fibRule = "nft 'table ip6 strict { chain pre { type filter hook prerouting priority 10; meta l4proto { tcp, udp } fib saddr . mark . iif oif missing drop; }; }'"
+	p.n1.Write("holder.yaml", strings.Replace(hostPortHolder, "n2", "n1", 1))
+	p.n2.Eventually("n2 knows the host port", func() bool { return strings.Contains(box.Sh(t, p.n2.Node(), "nft list table inet weir"), "30002") })
 	box.Sh(t, p.n1.Node(), "%s", fibRule)
 	box.Sh(t, p.n2.Node(), "%s", fibRule)
 

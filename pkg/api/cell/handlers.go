@@ -214,7 +214,7 @@ func (c Config) notes(rows []*endpoint.Row, open []pernamespace.Exposure, bypass
 		notes = append(notes, gen.Component{
 			Name:    "host-routing",
 			State:   gen.StateOk,
-			Message: "traffic between the pods of two nodes passes the node's firewall, because " + bypassObstacle,
+			Message: "traffic between pods passes the node's firewall, because " + bypassObstacle,
 			Next:    "it takes a faster way while no rule could drop it; see https://weirnet.github.io/weir/cluster/#host-routing",
 		})
 	}

@@ -190,7 +190,8 @@ func (r Reporter) explain(g group) (explain.Explanation, error) {
 
 	q := result.Answers[0].Explanation.Question
 	q.From.Audit, q.To.Audit = false, false
-	client := ipcache.Entry{Identity: q.From.Identity, PrefixIdentity: q.From.PrefixIdentity}.OfClient(g.client, g.outside, g.forwarded)
+	origin := ipcache.Origin{Outside: g.outside, Forwarded: g.forwarded, Chained: true}
+	client := ipcache.Entry{Identity: q.From.Identity, PrefixIdentity: q.From.PrefixIdentity}.OfClient(g.client, origin)
 	if client.Identity != q.From.Identity {
 		q.From.Name = "world"
 		q.From.Identity, q.From.PrefixIdentity = client.Identity, client.PrefixIdentity

@@ -7,9 +7,9 @@
 // and firewalld set them up, and the accept rules for the pods' pools that they
 // lack. Keep inserts such rules, Withdraw removes them.
 //
-// OpenTunnel keeps a rule for the tunnel's port in the input chains that drop by default.
+// OpenPorts keeps rules for the tunnel, and for the pods' calls to a local API server, in the input chains that drop by default.
 //
-// FindDrop finds a rule of another program that could drop the packets between pods of two nodes.
+// FindDrop finds a rule of another program that could drop the packets between pods.
 //
 // # Neighbours
 //

@@ -36,11 +36,11 @@ var (
 	decidingTargets = []string{xtables.Queue, "NFQUEUE", "SYNPROXY", "TARPIT"}
 )
 
-// PodTraffic describes the packets between the pods of this node and those of other nodes.
+// PodTraffic describes the packets between the pods of this node and those of other nodes, or its own.
 type PodTraffic struct {
 	Local, Remote []netip.Prefix
 	PodLinks      string   // how the names of the pods' links begin
-	Uplinks       []string // the devices that lead to the other nodes
+	Uplinks       []string // the devices that lead to other nodes; none: Remote is Local
 }
 
 // FindDrop names a rule that could drop such a packet, and that is neither kube-proxy's nor Weir's; empty: there is none.
@@ -204,7 +204,7 @@ func (s search) neverMeets(condition accepts) bool {
 	// The name may be that of a wildcard.
 	device := condition.devices[0]
 	name := strings.TrimSuffix(device.Device, "+")
-	if device.To == s.inbound {
+	if device.To == s.inbound || len(s.Uplinks) == 0 {
 		return !strings.HasPrefix(name, s.PodLinks) && !strings.HasPrefix(s.PodLinks, name)
 	}
 	return !slices.ContainsFunc(s.Uplinks, func(uplink string) bool { return strings.HasPrefix(uplink, name) })

@@ -127,9 +127,16 @@ func (b *Batch) Delete(c *nftables.Chain, handle uint64) {
 	b.err = errors.Join(b.err, b.DelRule(&nftables.Rule{Table: c.Table, Chain: c, Handle: handle}))
 }
 
-func matchesUDP(e expr.Any) bool {
-	m, ok := e.(*expr.Match)
-	return ok && m.Name == "udp"
+// protocolOfExtension returns the protocol whose ports a rule matches by an extension of iptables; 0: there is none.
+func protocolOfExtension(rule Exprs) uint32 {
+	for _, e := range rule {
+		if m, ok := e.(*expr.Match); ok && m.Name == "udp" {
+			return unix.IPPROTO_UDP
+		} else if ok && m.Name == "tcp" {
+			return unix.IPPROTO_TCP
+		}
+	}
+	return 0
 }
 
 func (b *Batch) rule(place netlink.HeaderFlags, neighbour uint64, c *nftables.Chain, comment string, parts []Exprs) {
@@ -145,9 +152,9 @@ func (b *Batch) rule(place netlink.HeaderFlags, neighbour uint64, c *nftables.Ch
 		}
 		return nil
 	})
-	if slices.ContainsFunc(slices.Concat(parts...), matchesUDP) { // the extension refuses a rule that does not name its protocol
+	if protocol := protocolOfExtension(slices.Concat(parts...)); protocol != 0 { // the extension refuses a rule that does not name its protocol
 		rule.Nested(unix.NFTA_RULE_COMPAT, func(compat *netlink.AttributeEncoder) error {
-			compat.Bytes(unix.NFTA_RULE_COMPAT_PROTO, binary.BigEndian.AppendUint32(nil, unix.IPPROTO_UDP))
+			compat.Bytes(unix.NFTA_RULE_COMPAT_PROTO, binary.BigEndian.AppendUint32(nil, protocol))
 			compat.Uint32(unix.NFTA_RULE_COMPAT_FLAGS, 0)
 			return nil
 		})

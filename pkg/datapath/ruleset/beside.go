@@ -14,9 +14,9 @@ func (r Rules) keepsNodesBesideTunnel() bool {
 	return r.Tunnel.MTU > 0 && len(r.Plaintext.Pods) == 0 && r.translates()
 }
 
-// besideTunnel marks the connections between two nodes that netfilter leads to a local pod, as for a host port.
-// Their requests come beside the tunnel, but the pod's address would route the replies into it. A reverse path filter
-// would then drop the requests, and the other node would drop the replies from a virtual address.
+// besideTunnel marks the connections between two nodes that netfilter translates for a local pod: the pod's own calls,
+// and those that lead to it, as by a host port. The pod's address would route its packets into the tunnel. A reverse path
+// filter would then drop those that come beside it, and the other node would drop replies from a virtual address.
 // It runs after the translation of destinations, and before the egress gateway sets its marks.
 func (b *builder) besideTunnel(r Rules) {
 	const reply = 1
@@ -24,14 +24,18 @@ func (b *builder) besideTunnel(r Rules) {
 
 	c := b.chain("beside_tunnel", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -95)
 	b.Append(c, "", hasConnectionState(expr.CtStateBitUNTRACKED|expr.CtStateBitINVALID), nft.Accept) // an inner packet would inherit the mark
-	b.Append(c, "", connectionStatus(statusDNAT|statusSNAT).Is(0, 0, 0, 0), nft.Accept)
 	b.Append(c, "", nft.Meta(expr.MetaKeyIIFNAME).IsName(r.Tunnel.Device), nft.Accept)
 	b.Append(c, "", nft.Meta(expr.MetaKeyMARK).And(hostOrder.PutUint32(markMask)).IsNot(0, 0, 0, 0), nft.Accept)
+
+	pools := b.prefixSets("own", r.Pools)
+	if len(r.NodeCalls.Nodes) > 0 {
+		b.markNodeCalls(r, c, pools)
+	}
+	b.Append(c, "", connectionStatus(statusDNAT|statusSNAT).Is(0, 0, 0, 0), nft.Accept)
 
 	mark := nft.SetMark(route.MainMark, route.MainMark)
 	fromPod := nft.Meta(expr.MetaKeyIIFNAME).Is([]byte(r.PodLinks)...)
 	isReply := nft.Exprs{&expr.Ct{Key: expr.CtKeyDIRECTION, Register: 1}}.Is(reply)
-	pools := b.prefixSets("own", r.Pools)
 
 	for _, f := range nft.Families {
 		nodes := b.addressSet("beside", f, r.Tunnel.Nodes)

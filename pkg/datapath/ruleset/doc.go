@@ -3,8 +3,9 @@
 // # What
 //
 // The table drops packets with a forged pod address as their source, and masquerades the
-// packets that pods send to the outside. Those between pods keep their source. Beside kube-proxy,
-// it gives forwarded clients a source without rights, and ends routing loops.
+// packets that pods send to the outside. Those between pods keep their source. It leads the calls of pods
+// to other nodes past the tunnel, with the node's address. Beside kube-proxy, it gives forwarded clients
+// a source without rights, and ends routing loops.
 // With encryption it drops plaintext between nodes.
 // In chained mode it only lowers the TTL of the clients that the node masquerades.
 // Rules.Apply puts the table in force, and List shows whether somebody has changed it.

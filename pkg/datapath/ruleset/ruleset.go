@@ -37,6 +37,7 @@ type Rules struct {
 
 	Shortcut bool // connections get the mark that lets them skip the stack
 
+	NodeCalls NodeCalls // needs Masquerade and a Tunnel with an MTU, and excludes Plaintext
 	Learning  Learning
 	KubeProxy KubeProxy
 	Chained   Chained

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/pkg/datapath/nldump"
+	"github.com/weirnet/weir/pkg/datapath/route"
 	"github.com/weirnet/weir/pkg/types"
 )
 
@@ -126,6 +127,9 @@ func (d *Device) setAddresses(want []netip.Addr) (changed bool, err error) {
 	for _, a := range missing {
 		host := netipx.AddrIPNet(a)
 		changed, err = true, errors.Join(err, netlink.AddrReplace(d.link, &netlink.Addr{IPNet: host, Flags: unix.IFA_F_NODAD | unix.IFA_F_NOPREFIXROUTE}))
+	}
+	for _, a := range want {
+		err = errors.Join(err, route.Disown(d.Index(), a))
 	}
 	if err != nil {
 		return false, fmt.Errorf("give the device %s the addresses %v: %w", Name, want, err)

@@ -49,7 +49,8 @@ func ListenNetwork(routeProtocol uint8) (*Listener, error) {
 	return listen(box, decodeNetwork, DamageHooks|DamageLink|DamageNode), nil
 }
 
-// ListenFilter listens for transactions of nftables that mention Weir in a name or a comment.
+// ListenFilter listens for transactions of nftables that mention Weir in a name or a comment, or that change
+// a chain or a rule which is not kube-proxy's.
 func ListenFilter() (*Listener, error) {
 	box, err := FilterNotices()
 	if err != nil {
@@ -109,20 +110,38 @@ func decodeNetwork(m syscall.NetlinkMessage) Alarm {
 }
 
 // transaction follows the messages of nftables. The last one of a transaction names the process.
-type transaction struct{ mentionsWeir bool }
+type transaction struct{ isAlarming bool }
 
 func (t *transaction) decode(m syscall.NetlinkMessage) (a Alarm) {
 	if m.Header.Type&0xff != unix.NFT_MSG_NEWGEN || len(m.Data) < nl.SizeofNfgenmsg {
-		t.mentionsWeir = t.mentionsWeir || bytes.Contains(m.Data, []byte("weir"))
+		t.isAlarming = t.isAlarming || bytes.Contains(m.Data, []byte("weir")) || changesFirewall(m)
 		return a
 	}
-	if t.mentionsWeir {
-		a.Damage, t.mentionsWeir = DamageRules, false
+	if t.isAlarming {
+		a.Damage, t.isAlarming = DamageRules, false
 		if attrs := attributes(m.Data[nl.SizeofNfgenmsg:]); len(attrs[unix.NFTA_GEN_PROC_PID]) == 4 {
 			a.Who = process(binary.BigEndian.Uint32(attrs[unix.NFTA_GEN_PROC_PID]), unix.ByteSliceToString(attrs[unix.NFTA_GEN_PROC_NAME]))
 		}
 	}
 	return a
+}
+
+// changesFirewall reports whether a message is about a chain or a rule outside those of kube-proxy, which changes
+// its own with each backend. The elements of a set do not count, because a rule is judged without them.
+func changesFirewall(m syscall.NetlinkMessage) bool {
+	var chainName uint16
+	switch m.Header.Type & 0xff {
+	case unix.NFT_MSG_NEWCHAIN, unix.NFT_MSG_DELCHAIN:
+		chainName = unix.NFTA_CHAIN_NAME
+	case unix.NFT_MSG_NEWRULE, unix.NFT_MSG_DELRULE:
+		chainName = unix.NFTA_RULE_CHAIN
+	default:
+		return false
+	}
+
+	attrs := attributes(m.Data[min(nl.SizeofNfgenmsg, len(m.Data)):])
+	table := unix.ByteSliceToString(attrs[unix.NFTA_RULE_TABLE]) // NFTA_CHAIN_TABLE is the same
+	return table != "kube-proxy" && !bytes.HasPrefix(attrs[chainName], []byte("KUBE-"))
 }
 
 func attributes(data []byte) map[uint16][]byte {

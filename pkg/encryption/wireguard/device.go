@@ -16,6 +16,7 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
 	"github.com/weirnet/weir/pkg/datapath/nldump"
+	"github.com/weirnet/weir/pkg/datapath/route"
 )
 
 const (
@@ -177,11 +178,14 @@ func (d *Device) ensureAddress(cfg Config) (changed bool, _ error) {
 			return false, err
 		}
 	}
-	if !missing {
+	if !cfg.Address.IsValid() {
 		return false, nil
 	}
 
-	return true, netlink.AddrReplace(d.link, &netlink.Addr{IPNet: netipx.AddrIPNet(cfg.Address), Flags: unix.IFA_F_NOPREFIXROUTE})
+	if missing {
+		err = netlink.AddrReplace(d.link, &netlink.Addr{IPNet: netipx.AddrIPNet(cfg.Address), Flags: unix.IFA_F_NOPREFIXROUTE})
+	}
+	return missing, errors.Join(err, route.Disown(d.Index(), cfg.Address))
 }
 
 // ensureKey removes the peers with a former key, whose handshakes would still look recent.

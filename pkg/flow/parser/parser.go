@@ -127,7 +127,7 @@ func (p *Parser) Flow(e monitor.Event) (f flow.Flow) {
 		from.End = p.remotes.named(from.End, from.Addr, e.Time)
 	} else if from.Identity == identity.ReservedWorldIPv4 || from.Identity == identity.ReservedWorldIPv6 {
 		owner, _ := p.cluster.At(from.Addr)
-		from.Forwarded = owner == identity.ReservedHost
+		from.Forwarded = owner == identity.ReservedHost || identity.IsNode(owner) && !from.PrefixIdentity.IsForwarded()
 	}
 	if to := &f.Destination; to.Endpoint == 0 && identity.IsPod(to.Identity) {
 		to.End = p.remotes.named(to.End, to.Addr, e.Time)

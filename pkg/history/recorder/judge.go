@@ -96,7 +96,7 @@ func (l *ConnectionLister) eventOf(g group) (e monitor.Event, client, server *en
 	if g.named != 0 {
 		e.Destination.Identity = g.named
 	}
-	source := ipcache.Entry{Identity: e.Source.Identity, PrefixIdentity: e.Source.PrefixIdentity}.OfClient(g.client, g.outside, g.forwarded)
+	source := ipcache.Entry{Identity: e.Source.Identity, PrefixIdentity: e.Source.PrefixIdentity}.OfClient(g.client, g.origin)
 	e.Source.Identity, e.Source.PrefixIdentity = source.Identity, source.PrefixIdentity
 
 	if g.presumed {

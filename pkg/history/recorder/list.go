@@ -43,7 +43,7 @@ type group struct {
 	client                     netip.Addr
 	server                     workload.Frontend
 	named                      identity.NumericIdentity
-	outside, forwarded         bool // as in ctmap.Flow
+	origin                     ipcache.Origin
 	proxied, service, presumed bool
 }
 
@@ -127,7 +127,7 @@ func (l *ConnectionLister) groups(calls FrontendCalls) (map[group]uint32, error)
 
 		g := groupOf(actual)
 		g.named = identity.NumericIdentity(f.Named)
-		g.outside, g.forwarded = f.Outside, f.Forwarded
+		g.origin = ipcache.Origin{Outside: f.Outside, Forwarded: f.Forwarded, ByClient: f.ByClient, Chained: l.Chained}
 		if f.ByClient {
 			client, _ := l.services().Client(seen)
 			g.client = cmp.Or(client, g.client)
@@ -147,7 +147,7 @@ func (l *ConnectionLister) groups(calls FrontendCalls) (map[group]uint32, error)
 	for _, c := range untracked {
 		if c.Answered && !c.Closing && !types.Proto(c.Seen.Protocol).IsICMP() {
 			g := groupOf(c.Judged)
-			g.outside = c.Outside
+			g.origin.Outside = c.Outside
 			g.service = c.Judged != c.Seen
 			groups[g] = now
 		}

@@ -19,6 +19,7 @@ const (
 
 	flagsEnd // SetFlags never changes higher bits
 
+	flagFiltered   Flags = 1 << 7  // of the node; see SetFiltered
 	flagUnguarded  Flags = 1 << 8  // not a setting; see SetUnguarded
 	flagBalanced   Flags = 1 << 9  // not a setting; see SetBalanced
 	flagLeaving    Flags = 1 << 10 // of the node; see SetLeaving
@@ -52,6 +53,10 @@ func (c *Config) SetLimited(id uint16, limited bool) error {
 // SetReject chooses for all endpoints whether their denied packets are answered. The flag is
 // in element 0, which no endpoint has.
 func (c *Config) SetReject(reject bool) error { return c.setFlag(0, flagReject, reject) }
+
+// SetFiltered chooses whether the packets between local pods pass the node's stack. Open flows follow
+// when they are judged anew.
+func (c *Config) SetFiltered(filtered bool) error { return c.setFlag(NodeID, flagFiltered, filtered) }
 
 // SetChained chooses for the audited pods of chained mode whether their L7 rules use the proxy, and
 // whether their packets with the address of a node or of another pod are dropped.

@@ -144,7 +144,8 @@ func (m bypass) ready() bool {
 func startBypass(_ context.Context, m bypass) error {
 	m.Cluster.StartBypass(cluster.Bypass{
 		Nodes: m.Maps.Nodes, Program: m.Datapath.Uplink, Ready: m.ready, Rejudge: m.Maps.Config.BumpRevisions, Log: m.Log,
-		Datagrams: m.Maps.Datagrams, DatagramPrograms: m.Loader.Optional(loader.Datagrams),
+		SetFiltered: m.Maps.Config.SetFiltered,
+		Datagrams:   m.Maps.Datagrams, DatagramPrograms: m.Loader.Optional(loader.Datagrams),
 		Exits: &outside.Exits{Maps: m.Maps.Exits, Programs: m.Loader.Optional(loader.Outside), Flows: []*ctmap.Map{m.Maps.CT4, m.Maps.CT6}},
 	})
 	m.Keeper.Wake()

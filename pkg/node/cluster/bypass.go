@@ -27,13 +27,15 @@ type Bypass struct {
 	Ready   func() bool
 	Rejudge func() error // makes open flows be judged again
 
+	SetFiltered func(bool) error // chooses whether the packets between local pods pass the stack
+
 	Datagrams        nodemap.Datagrams
 	DatagramPrograms *loader.Optional // of loader.Datagrams
 
 	Exits *outside.Exits // may be nil
 	Log   *slog.Logger
 
-	firewall *firewall
+	firewall, localFirewall *firewall // for the pods of other nodes, and between local ones
 }
 
 // bypassed is the state of the kernel after the last successful check.
@@ -48,8 +50,7 @@ type bypassed struct {
 
 // StartBypass lets the next check set the bypass up, or remove that of an earlier agent.
 func (c *Cluster) StartBypass(b Bypass) {
-	b.firewall = &firewall{}
-	b.firewall.obstacle.Store(new(""))
+	b.firewall, b.localFirewall = newFirewall(), newFirewall()
 	c.bypass.Store(&b)
 }
 
@@ -62,6 +63,7 @@ func (c *Cluster) bypassStep() upkeep.Step {
 					_, undone := b.Nodes.Replace(nil) // packets pass the stack until the next check
 					c.bypassed, err = nil, fmt.Errorf("%w; to do without the programs, start with --host-routing=stack", errors.Join(err, undone))
 				}
+				err = errors.Join(err, c.filterLocalPods(ctx, b))
 			}
 			return r, err
 		},

@@ -48,6 +48,9 @@ type Settings struct {
 	Tunnel        TunnelSettings
 	Encryption    encryption.Settings // of the tunnel
 
+	OpenFirewall bool // the default of the node's firewall must not drop what pods need; see portStep
+
+	HostPolicy    bool // the nodes judge their own traffic, so they must see the addresses of pods
 	Masquerade    bool
 	Persistent    bool           // see ruleset.Rules
 	NonMasquerade []netip.Prefix // destinations that see the pods' addresses, beside the cluster
@@ -97,11 +100,14 @@ type Cluster struct {
 	table    *writtenTable                     // nil: not written yet
 	bypassed *bypassed                         // likewise
 
+	filtersLocal bool // the open flows between local pods have been sent to the stack
+
 	tunnel     *openTunnel                // nil: there is none, or the last check failed
 	lastTunnel *openTunnel                // the same, but it stays after a failure
 	routedBy   int                        // the index of its device when the routes were written
 	tunnelErr  error                      // of the last check
 	nodeRoutes map[netip.Prefix]route.Hop // like routes, in the table of the tunnel
+	openCalls  *ruleset.Rules             // which the open calls to other nodes fit; nil: not read yet
 }
 
 // New returns a Cluster that changes nothing yet. complete returns false while the rows may
@@ -129,20 +135,26 @@ func (c *Cluster) RouteMTU() int {
 
 // Steps returns the steps that carry the plan out. They must run in this order.
 func (c *Cluster) Steps() []upkeep.Step {
-	return []upkeep.Step{c.routeStep(), c.routerStep(), c.tunnelStep(), c.tunnelPortStep(), c.neighbourStep(), c.senderStep(), c.tableStep(), c.outsideStep(), c.firewallStep(), c.bypassStep(), c.encryptionStep()}
+	return []upkeep.Step{c.routeStep(), c.routerStep(), c.tunnelStep(), c.portStep(), c.neighbourStep(), c.senderStep(), c.tableStep(), c.nodeCallStep(), c.outsideStep(), c.firewallStep(), c.bypassStep(), c.encryptionStep()}
 }
 
-// Watch calls changed once the sources are in sync, and after every change of a node's network, until
-// ctx ends.
+// Watch calls changed once the sources are in sync, and after every change of a node's network or of
+// a pod with host ports, until ctx ends.
 func (c *Cluster) Watch(ctx context.Context, changed func()) {
 	_, more := c.tables.Synced(c.tables.DB.ReadTxn())
+	var hostPorts <-chan struct{}
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-more:
+		case <-hostPorts:
 		}
-		_, more = c.tables.NodeNetworks(c.tables.DB.ReadTxn())
+		txn := c.tables.DB.ReadTxn()
+		_, more = c.tables.NodeNetworks(txn)
+		if c.cfg.Tunnel.On {
+			_, hostPorts = c.tables.PodsWithHostPorts(txn)
+		}
 		changed()
 	}
 }

@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"net/netip"
 	"reflect"
@@ -24,11 +25,17 @@ type firewall struct {
 	obstacle atomic.Pointer[string] // see BypassObstacle
 }
 
+func newFirewall() *firewall {
+	f := &firewall{}
+	f.obstacle.Store(new(""))
+	return f
+}
+
 // BypassObstacle returns a clause that says why the node's firewall keeps the packets between pods in the stack;
 // empty: it does not. It may be called from any goroutine.
 func (c *Cluster) BypassObstacle() string {
 	if b := c.bypass.Load(); b != nil {
-		return *b.firewall.obstacle.Load()
+		return cmp.Or(*b.firewall.obstacle.Load(), *b.localFirewall.obstacle.Load())
 	}
 	return ""
 }
@@ -39,6 +46,7 @@ func (c *Cluster) firewallStep() upkeep.Step {
 		Ensure: func(context.Context) (upkeep.Result, error) {
 			if b := c.bypass.Load(); b != nil {
 				b.firewall.judged = nil
+				b.localFirewall.judged = nil
 			}
 			return upkeep.Result{}, nil
 		}}
@@ -93,19 +101,52 @@ func (c *Cluster) podTraffic(hops map[netip.Prefix]nodemap.Hop) filter.PodTraffi
 	}
 }
 
-// endBypass makes hops, which are filtered, the content of the map of neighbours. It hands the open connections
-// with the remote pods over to netfilter, because a stateful firewall would otherwise drop their next segments.
-// The rules must hold in any case, so a failed handover does not stop it.
+// filterLocalPods sends the packets between local pods through the stack while the firewall must see them.
+// The endpoints must have the programs of this agent, because older ones would not know such a packet again.
+func (c *Cluster) filterLocalPods(ctx context.Context, b *Bypass) error {
+	pools := c.cfg.Pools
+	isFiltered := b.localFirewall.mustFilter(ctx, filter.PodTraffic{Local: pools, Remote: pools, PodLinks: link.HostPrefix})
+	switch {
+	case !isFiltered:
+		c.filtersLocal = false
+		return b.SetFiltered(false)
+	case !b.Ready():
+		return nil
+	case c.filtersLocal:
+		return b.SetFiltered(true)
+	}
+
+	isLocal := func(ends [2]netip.Addr) bool { return anyContains(pools, ends[0]) && anyContains(pools, ends[1]) }
+	err := b.handOver(isLocal, func() error { return errors.Join(b.SetFiltered(true), b.Rejudge()) })
+	c.filtersLocal = err == nil
+	return err
+}
+
+// endBypass makes hops, which are filtered, the content of the map of neighbours.
 func (b *Bypass) endBypass(remote []netip.Prefix, hops map[netip.Prefix]nodemap.Hop) error {
-	if bypasses, err := b.Nodes.Bypasses(); !bypasses || b.Exits == nil {
+	if bypasses, err := b.Nodes.Bypasses(); !bypasses {
 		return err
+	}
+
+	isRemote := func(ends [2]netip.Addr) bool { return anyContains(remote, ends[0]) || anyContains(remote, ends[1]) }
+	return b.handOver(isRemote, func() error {
+		_, err := b.Nodes.Replace(hops)
+		return err
+	})
+}
+
+// handOver calls toStack, which ends the bypass of the connections between the chosen ends. It hands the open ones
+// over to netfilter, because a stateful firewall would otherwise drop their next segments.
+// The rules must hold in any case, so a failed handover does not stop it.
+func (b *Bypass) handOver(isChosen func(ends [2]netip.Addr) bool, toStack func() error) error {
+	if b.Exits == nil {
+		return toStack()
 	}
 
 	written := map[[2]netip.AddrPort]bool{}
 	isWanted := func(f ctmap.Flow) bool {
 		ends := [2]netip.AddrPort{f.Initiator, f.Responder}
-		hasEnd := func(p netip.Prefix) bool { return p.Contains(ends[0].Addr()) || p.Contains(ends[1].Addr()) }
-		if written[ends] || !slices.ContainsFunc(remote, hasEnd) {
+		if written[ends] || !isChosen([2]netip.Addr{ends[0].Addr(), ends[1].Addr()}) {
 			return false
 		}
 		written[ends] = true
@@ -114,7 +155,7 @@ func (b *Bypass) endBypass(remote []netip.Prefix, hops map[netip.Prefix]nodemap.
 
 	// The second round is for the connections that have opened during the first.
 	before := b.Exits.HandOver(isWanted)
-	_, err := b.Nodes.Replace(hops)
+	err := toStack()
 	if failure := cmp.Or(before, b.Exits.HandOver(isWanted)); failure != nil {
 		b.Log.Warn("The firewall may drop connections that were open when their bypass ended", "error", failure)
 	}

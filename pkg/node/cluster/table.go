@@ -74,6 +74,9 @@ func (c *Cluster) ensureTable(ctx context.Context) (r upkeep.Result, err error) 
 	if !c.planned || same && rules.Empty() {
 		return r, nil
 	}
+	if c.openCalls == nil && c.cfg.Tunnel.On {
+		c.openCalls = &ruleset.Rules{NodeCalls: ruleset.NodeCalls{Nodes: ruleset.CalledNodes(ctx)}}
+	}
 	if same || rules.Empty() {
 		listing, err := ruleset.List(ctx)
 		switch {

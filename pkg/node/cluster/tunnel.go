@@ -31,7 +31,6 @@ type TunnelSettings struct {
 	Store bool          // the node has a shared store, so somebody will call SetShared
 	Kind  nodemap.Store // of that store
 
-	OpenFirewall    bool // the default of the node's firewall must not drop the tunnel's packets
 	ReplacesPlugins bool // no other plugin starts pods, and the source has all Pods
 }
 
@@ -187,17 +186,17 @@ func (c *Cluster) writeTunnel(ctx context.Context, was, now *openTunnel, r *upke
 }
 
 // tunnelHop returns the target of routes into the tunnel. All share one gateway for each family,
-// so the kernel needs no neighbour entry for each node.
+// so the kernel needs no neighbour entry for each node. IPv4 takes its source from the device:
+// the kernel would delete a route that names it when the uplink loses that address, if only for a moment.
 func (c *Cluster) tunnelHop(to netip.Prefix) route.Hop {
-	h := route.Hop{Via: link.Gateway6(), IfIndex: c.tunnel.index, Source: firstOf(c.tunnel.addresses, to.Addr().Is6())}
 	if to.Addr().Is4() {
-		h.Via = link.Gateway4()
+		return route.Hop{Via: link.Gateway4(), IfIndex: c.tunnel.index}
 	}
-	return h
+	return route.Hop{Via: link.Gateway6(), IfIndex: c.tunnel.index, Source: firstOf(c.tunnel.addresses, true)}
 }
 
-// ensureNodeRoutes sends the packets of pods to other nodes through the tunnel, because the
-// answers come that way.
+// ensureNodeRoutes sends the packets of pods to other nodes through the tunnel, because the calls of
+// those nodes come that way. The nftables table marks the ones that skip these routes; see nodeCalls.
 func (c *Cluster) ensureNodeRoutes(r *upkeep.Result) (err error) {
 	table, ours := c.cfg.Tunnel.Table, c.kernel.toNodes
 	now := map[netip.Prefix]route.Hop{}

@@ -58,6 +58,7 @@ func (t vxlan) addRules(c *Cluster, r *ruleset.Rules) {
 			Nodes:  c.nodeAddresses(),
 		}
 		r.Tunnel.MTU = c.RouteMTU()
+		r.NodeCalls = c.nodeCalls()
 	}
 
 	for _, p := range paths(c.nodes) {

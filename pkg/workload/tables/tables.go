@@ -64,7 +64,7 @@ type Tables struct {
 // PodsIn is fast for pools, the prefixes from which the node leases addresses.
 func New(db *statedb.DB, pools []netip.Prefix) (*Tables, error) {
 	pooled := newPoolIndex(pools)
-	pods, err := statedb.NewTable(db, "pods", PodByKey, pooled.index)
+	pods, err := statedb.NewTable(db, "pods", PodByKey, pooled.index, podsWithHostPorts)
 	if err != nil {
 		return nil, fmt.Errorf("register the table pods: %w", err)
 	}

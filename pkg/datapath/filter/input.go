@@ -20,72 +20,104 @@ import (
 	"github.com/weirnet/weir/pkg/datapath/xtables"
 )
 
-// tunnelComment and an end of the tunnel mark the rule that accepts packets to that end.
-const tunnelComment = "weir:tunnel "
+// The comment of a rule is one of these, and then the fields of its Opening.
+const (
+	tunnelComment = "weir:tunnel "
+	podsComment   = "weir:pods "
+)
+
+// Opening is a port of the node that the default of its firewall must not close.
+type Opening struct {
+	To netip.AddrPort
+	// Links is how the names of the devices begin by which pods call the port, by TCP.
+	// Empty: it is an end of the tunnel, which takes UDP from all devices.
+	Links string
+}
+
+func (o Opening) comment() string {
+	if o.Links == "" {
+		return tunnelComment + o.To.String()
+	}
+	return podsComment + o.To.String() + " " + o.Links
+}
+
+// parseOpening reads the comment of a rule; false: the rule is another program's.
+func parseOpening(comment string) (o Opening, ok bool) {
+	words := append(strings.Fields(comment), "", "", "")
+	to, err := netip.ParseAddrPort(words[1])
+	o = Opening{To: to, Links: words[2]}
+	return o, err == nil && o.comment() == comment
+}
+
+func (o Opening) protocol() (number byte, name string) {
+	if o.Links == "" {
+		return unix.IPPROTO_UDP, "udp"
+	}
+	return unix.IPPROTO_TCP, "tcp"
+}
 
 // input is a base chain that sees the packets to the node itself.
 type input struct {
 	place Chain // where the rules belong, if it drops by default
-	ours  []tunnelRule
+	ours  []inputRule
 }
 
-// tunnelRule is a rule of OpenTunnel.
-type tunnelRule struct {
+// inputRule is a rule of OpenPorts.
+type inputRule struct {
+	Opening
 	chain Chain
-	end   netip.AddrPort
 	at    position // of a rule that is there
 }
 
-func (r tunnelRule) comment() string { return tunnelComment + r.end.String() }
-
-// OpenTunnel makes each input chain that drops by default accept UDP to these ends of the tunnel, and removes
-// Weir's rules for other ends. The rules stand right before the default, so that those of the administrator win.
+// OpenPorts makes each input chain that drops by default accept these openings, and removes
+// Weir's rules for others. The rules stand right before the default, so that those of the administrator win.
 // A chain that needs a rule and may not be changed, as one that firewalld has locked, is an error.
-func OpenTunnel(ctx context.Context, ends []netip.AddrPort) error {
+func OpenPorts(ctx context.Context, openings []Opening) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
 	chains, err := inputChains(ctx)
 	for _, c := range chains {
-		err = errors.Join(err, c.keep(ctx, ends))
+		err = errors.Join(err, c.keep(ctx, openings))
 	}
 	return err
 }
 
-// TunnelRules describes the rules that OpenTunnel has left.
-func TunnelRules(ctx context.Context) (out []string, _ error) {
+// InputRules describes the rules that OpenPorts has left.
+func InputRules(ctx context.Context) (out []string, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
 	chains, err := inputChains(ctx)
 	for _, c := range chains {
 		for _, r := range c.ours {
-			out = append(out, fmt.Sprintf("rule of %s that accepts UDP to %s", r.chain, r.end))
+			_, protocol := r.protocol()
+			out = append(out, fmt.Sprintf("rule of %s that accepts %s to %s", r.chain, strings.ToUpper(protocol), r.To))
 		}
 	}
 	return out, err
 }
 
 // keep adds before it removes, so that a rule that moves leaves no gap.
-func (c input) keep(ctx context.Context, ends []netip.AddrPort) error {
+func (c input) keep(ctx context.Context, openings []Opening) error {
 	place := c.place
-	ends = slices.DeleteFunc(slices.Clone(ends), func(end netip.AddrPort) bool {
-		return place.Drops == "" || !place.sees(netip.PrefixFrom(end.Addr(), 0))
+	openings = slices.DeleteFunc(slices.Clone(openings), func(o Opening) bool {
+		return place.Drops == "" || !place.sees(netip.PrefixFrom(o.To.Addr(), 0))
 	})
-	isInTime := func(r tunnelRule) bool { return r.chain.Name == place.Name && r.at.number > place.after.number }
+	isInTime := func(r inputRule) bool { return r.chain.Name == place.Name && r.at.number > place.after.number }
 
-	for _, end := range ends {
-		if slices.ContainsFunc(c.ours, func(r tunnelRule) bool { return r.end == end && isInTime(r) && r.at.number < place.before }) {
+	for _, o := range openings {
+		if slices.ContainsFunc(c.ours, func(r inputRule) bool { return r.Opening == o && isInTime(r) && r.at.number < place.before }) {
 			continue
 		}
-		if err := (tunnelRule{chain: place, end: end}).add(ctx); err != nil {
+		if err := (inputRule{Opening: o, chain: place}).add(ctx); err != nil {
 			return fmt.Errorf("add a rule to %s: %w", place, err)
 		}
 	}
 
 	// A rule behind the default stays while it is wanted, because iptables would remove the first of two equal rules.
 	for _, r := range c.ours {
-		if slices.Contains(ends, r.end) && isInTime(r) {
+		if slices.Contains(openings, r.Opening) && isInTime(r) {
 			continue
 		}
 		if err := r.remove(ctx); err != nil {
@@ -97,7 +129,7 @@ func (c input) keep(ctx context.Context, ends []netip.AddrPort) error {
 
 // add prefers the extension of iptables in that tool's table. An older iptables does not know
 // the native match, and could save and restore the rule without its port.
-func (r tunnelRule) add(ctx context.Context) error {
+func (r inputRule) add(ctx context.Context) error {
 	c := r.chain
 	if !c.Writable() {
 		return errors.New(c.Obstacle())
@@ -106,25 +138,34 @@ func (r tunnelRule) add(ctx context.Context) error {
 		return run(ctx, append([]string{c.Tool, "-w", "2", "-I", c.Name, strconv.Itoa(c.after.number + 1)}, r.words()...))
 	}
 
-	chain, f := c.inKernel(), nft.FamilyOf(r.end.Addr())
+	chain, f := c.inKernel(), nft.FamilyOf(r.To.Addr())
+	protocol, name := r.protocol()
+	var device nft.Exprs
+	if r.Links != "" {
+		device = nft.Meta(expr.MetaKeyIIFNAME).Is([]byte(r.Links)...)
+	}
 	insert := func(port nft.Exprs) error {
 		return nft.Commit(ctx, func(b *nft.Batch) {
-			b.Insert(chain, c.after.handle, r.comment(), nft.Meta(expr.MetaKeyL4PROTO).Is(unix.IPPROTO_UDP),
-				f.Address(chain.Table, f.Destination).Is(r.end.Addr().AsSlice()...), port, nft.Accept)
+			b.Insert(chain, c.after.handle, r.comment(), device, nft.Meta(expr.MetaKeyL4PROTO).Is(protocol),
+				f.Address(chain.Table, f.Destination).Is(r.To.Addr().AsSlice()...), port, nft.Accept)
 		})
 	}
 
 	if c.Family != "inet" && c.Table == "filter" && c.base == "INPUT" {
-		ports := &xt.Udp{SrcPorts: [2]uint16{0, math.MaxUint16}, DstPorts: [2]uint16{r.end.Port(), r.end.Port()}}
-		if insert(nft.Exprs{&expr.Match{Name: "udp", Info: ports}}) == nil {
+		all, one := [2]uint16{0, math.MaxUint16}, [2]uint16{r.To.Port(), r.To.Port()}
+		var ports xt.InfoAny = &xt.Udp{SrcPorts: all, DstPorts: one}
+		if protocol == unix.IPPROTO_TCP {
+			ports = &xt.Tcp{SrcPorts: all, DstPorts: one}
+		}
+		if insert(nft.Exprs{&expr.Match{Name: name, Info: ports}}) == nil {
 			return nil
 		}
 	}
 	const offset, length = 2, 2 // of the destination port
-	return insert(nft.Payload(expr.PayloadBaseTransportHeader, offset, length).Is(binaryutil.BigEndian.PutUint16(r.end.Port())...))
+	return insert(nft.Payload(expr.PayloadBaseTransportHeader, offset, length).Is(binaryutil.BigEndian.PutUint16(r.To.Port())...))
 }
 
-func (r tunnelRule) remove(ctx context.Context) error {
+func (r inputRule) remove(ctx context.Context) error {
 	if r.chain.nft() {
 		return nft.Commit(ctx, func(b *nft.Batch) { b.Delete(r.chain.inKernel(), r.at.handle) })
 	}
@@ -132,8 +173,13 @@ func (r tunnelRule) remove(ctx context.Context) error {
 }
 
 // words is the rule for iptables.
-func (r tunnelRule) words() []string {
-	return []string{"-d", r.end.Addr().String(), "-p", "udp", "--dport", strconv.Itoa(int(r.end.Port())), "-m", "comment", "--comment", r.comment(), "-j", "ACCEPT"}
+func (r inputRule) words() (words []string) {
+	if r.Links != "" {
+		words = []string{"-i", r.Links + "+"}
+	}
+	_, protocol := r.protocol()
+	return append(words, "-d", r.To.Addr().String(), "-p", protocol, "--dport", strconv.Itoa(int(r.To.Port())),
+		"-m", "comment", "--comment", r.comment(), "-j", "ACCEPT")
 }
 
 // inputChains reads those of both back ends. After an error, it still returns the ones that it has read.
@@ -169,13 +215,11 @@ func (t table) readInput(base Chain) (in input, _ error) {
 		chain := base
 		chain.Name = name
 		r.foreign[name] = slices.DeleteFunc(entries, func(e entry) bool {
-			text, isOurs := strings.CutPrefix(e.comment, tunnelComment)
-			end, err := netip.ParseAddrPort(text)
-			if !isOurs || err != nil {
-				return false
+			o, isOurs := parseOpening(e.comment)
+			if isOurs {
+				in.ours = append(in.ours, inputRule{o, chain, e.at})
 			}
-			in.ours = append(in.ours, tunnelRule{chain, end, e.at})
-			return true
+			return isOurs
 		})
 	}
 

@@ -1,0 +1,118 @@
+package ruleset
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+
+	"github.com/weirnet/weir/pkg/datapath/nft"
+	"github.com/weirnet/weir/pkg/datapath/route"
+	"github.com/weirnet/weir/pkg/workload"
+)
+
+const (
+	statusConfirmed = 0x08 // netfilter has stored the connection, so the packet is not its first
+	calledSet       = "called"
+)
+
+// NodeCalls says which calls of pods to other nodes leave beside the tunnel, with this node's address.
+// The routes lead all others into the tunnel, as they do the answers to the calls of those nodes.
+type NodeCalls struct {
+	Nodes     []netip.Addr        // empty: none; each needs an end in Tunnel.Local of its family
+	HostPorts []workload.Frontend // of those nodes; they stay in the tunnel, so that their pods know the client
+}
+
+// markNodeCalls adds the rules that choose the way to the chain c, which runs before the routing.
+//
+// The first packet chooses, and the others follow its translation. So a connection that began in the tunnel stays there.
+// The low TTL tells the other node that a pod has called, in case this one does not know of a host port yet.
+func (b *builder) markNodeCalls(r Rules, c *nftables.Chain, pools map[nft.Family]nft.Exprs) {
+	const (
+		original    = 0
+		flagsOffset = 13
+		syn, ack    = 0x02, 0x10
+	)
+
+	choose := b.Chain(table, "node_calls")
+	fromPod := nft.Meta(expr.MetaKeyIIFNAME).Is([]byte(r.PodLinks)...)
+	isRequest := nft.Exprs{&expr.Ct{Key: expr.CtKeyDIRECTION, Register: 1}}.Is(original)
+	isTranslated := connectionStatus(statusSNAT).IsNot(0, 0, 0, 0)
+	for _, f := range nft.Families {
+		called := b.addressSet(calledSet, f, r.NodeCalls.Nodes)
+		b.Append(c, "", fromPod, destination(f), called, source(f), pools[f], isRequest, nft.Exprs{nft.JumpTo(choose)})
+	}
+
+	beside := b.Chain(table, "as_node")
+	b.Append(choose, "", isTranslated, nft.Exprs{nft.JumpTo(beside)})
+	b.Append(choose, "", connectionStatus(statusConfirmed).IsNot(0, 0, 0, 0), nft.Accept)
+
+	// After netfilter has lost a connection, the pod's next segment may be an answer.
+	isTCP := nft.Meta(expr.MetaKeyL4PROTO).Is(unix.IPPROTO_TCP)
+	b.Append(choose, "", isTCP, nft.Payload(expr.PayloadBaseTransportHeader, flagsOffset, 1).And([]byte{syn | ack}).IsNot(syn), nft.Accept)
+	for _, f := range nft.Families {
+		b.Append(choose, "", b.toHostPort(f, r.NodeCalls.HostPorts), nft.Accept)
+	}
+	b.Append(choose, "", nft.Exprs{nft.JumpTo(beside)})
+
+	for _, f := range nft.Families {
+		b.Append(beside, "", limitTTL(f))
+	}
+	b.Append(beside, "", nft.SetMark(route.MainMark, route.MainMark), nft.Accept)
+}
+
+// toHostPort adds a set with the host ports of a family, and returns the match of a packet to one of them.
+func (b *builder) toHostPort(f nft.Family, hostPorts []workload.Frontend) nft.Exprs {
+	const portOffset, portLength = 2, 2
+
+	// The parts of a key lie in consecutive registers of 4 bytes.
+	var elements []nftables.SetElement
+	for _, h := range hostPorts {
+		if a := h.Addr.Addr(); a.BitLen() == f.Bits() {
+			key := slices.Concat(a.AsSlice(), []byte{byte(h.Proto), 0, 0, 0}, netOrder.PutUint16(h.Addr.Port()), []byte{0, 0})
+			elements = append(elements, nftables.SetElement{Key: key})
+		}
+	}
+	afterAddress := unix.NFT_REG32_00 + f.Type.Bytes/4
+	protocolAndPort := nft.Exprs{
+		&expr.Meta{Register: afterAddress, Key: expr.MetaKeyL4PROTO},
+		&expr.Payload{DestRegister: afterAddress + 1, Base: expr.PayloadBaseTransportHeader, Offset: portOffset, Len: portLength},
+	}
+
+	keyType := nftables.MustConcatSetType(f.Type, nftables.TypeInetProto, nftables.TypeInetService)
+	return slices.Concat(destination(f), protocolAndPort, b.hashSet("host_ports_"+f.Name, keyType, elements))
+}
+
+// translateNodeCalls gives the marked calls the node's end of the tunnel as their source. Netfilter would end a
+// masqueraded connection when its device changes, as it does under an agent that leads all calls into the tunnel.
+func (b *builder) translateNodeCalls(r Rules, c *nftables.Chain, pools map[nft.Family]nft.Exprs) {
+	marked := nft.Meta(expr.MetaKeyMARK).And(hostOrder.PutUint32(markMask)).Is(hostOrder.PutUint32(route.MainMark)...)
+	besideTunnel := nft.Meta(expr.MetaKeyOIFNAME).IsNot([]byte(r.Tunnel.Device)...) // the table main may lack a route
+
+	translate := b.Chain(table, "node_source")
+	for _, a := range r.Tunnel.Local {
+		f := nft.FamilyOf(a)
+		called := b.addressSet("translated", f, r.NodeCalls.Nodes)
+		b.Append(c, "", marked, besideTunnel, destination(f), called, nft.Exprs{nft.JumpTo(translate)})
+		b.translateByClass(translate, slices.Concat(source(f), pools[f]), func(t translation) nft.Exprs { return t.to(a) })
+	}
+}
+
+// CalledNodes returns NodeCalls.Nodes of the table in the kernel. It finds none in what it cannot read.
+func CalledNodes(ctx context.Context) (nodes []netip.Addr) {
+	_ = nft.With(ctx, func(c nft.Conn) error {
+		for _, f := range nft.Families {
+			elements, _ := c.Elements(table, calledSet+"_"+f.Name)
+			for _, e := range elements {
+				if a, ok := netip.AddrFromSlice(e.Key); ok {
+					nodes = append(nodes, a)
+				}
+			}
+		}
+		return nil
+	})
+	return nodes
+}
