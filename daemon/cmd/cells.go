@@ -110,12 +110,16 @@ func (c *Config) openSettings(log *slog.Logger) *settings.Settings {
 
 // node is the configuration of the module that looks after the node itself.
 func (c *Config) node(boot string) nodecell.Config {
-	return nodecell.Config{
+	config := nodecell.Config{
 		Name: c.NodeName, Cluster: c.ClusterName, Labels: c.identity, StateDir: c.StateDir, DataDir: c.DataDir, Boot: boot,
 		IPv4: upkeep.Pool{Setting: "ipv4-pool", Prefix: c.pool.v4, Gateway: c.pool.gw4}, IPv6: upkeep.Pool{Setting: "ipv6-pool", Prefix: c.pool.v6, Gateway: c.pool.gw6},
 		RouteTable: c.RouteTable, LeaseExpiry: c.LeaseExpiry, Check: c.NodeCheck, DatapathCheck: c.PolicyCheck, AllowOverlap: c.AllowPoolOverlap, AcceptForward: c.AcceptForward,
 		Routing: c.cluster, RouterPods: c.routers, Probe: c.NodeProbe, Chained: c.chained.On, OpenKeyExchange: c.openKeyExchange,
 	}
+	if c.chained.On && c.store.kind == "crd" && c.kubernetes.client != nil {
+		config.Boots = c.kubernetes.client.BootExchange(c.NodeName)
+	}
+	return config
 }
 
 // held holds what only one agent at a time may use.

@@ -327,6 +327,9 @@
     - code: tunnel-port
       cause: The node's firewall refuses the rule for the tunnel, and no packet has arrived through it.
       next: Open [the port](cluster.md#choose-native-routing-or-vxlan) yourself.
+    - code: node-calls
+      cause: Open [calls of pods to other nodes](cluster.md#calls-from-pods-to-nodes) should end, but netfilter's connections cannot be changed.
+      next: Load the kernel module `nf_conntrack_netlink`.
     - code: encryption
       cause: A WireGuard device, its routes or a key file cannot be written.
       next: Follow the warning; see [the requirements](encryption.md#requirements).

@@ -16,17 +16,23 @@ const keyAnnotation = "weir.dev/encryption"
 
 // KeyExchange returns the WeirNodes as the store of public keys.
 func (c *Client) KeyExchange(node string) encryption.Exchange {
-	return annotationExchange{c, node, keyAnnotation}
+	return annotationExchange{client: c, node: node, annotation: keyAnnotation}
 }
 
 // ModeExchange is the same for the records of connections.MasqueradeWatcher.
 func (c *Client) ModeExchange(node string) encryption.Exchange {
-	return annotationExchange{c, node, "weir.dev/masquerading"}
+	return annotationExchange{client: c, node: node, annotation: "weir.dev/masquerading"}
+}
+
+// BootExchange is the same for the boots in which the agents have run. A WeirNode without a record has an empty one.
+func (c *Client) BootExchange(node string) encryption.Exchange {
+	return annotationExchange{client: c, node: node, annotation: "weir.dev/boot", listsAll: true}
 }
 
 type annotationExchange struct {
 	client           *Client
 	node, annotation string
+	listsAll         bool // also the WeirNodes without the annotation
 }
 
 func (annotationExchange) String() string { return "the API server" }
@@ -72,7 +78,7 @@ func (e annotationExchange) follow(ctx context.Context, report func(map[string]s
 	update := func(n v1alpha1.WeirNode, deleted bool) (changed bool) {
 		was, had := records[n.Name]
 		text, has := n.Annotations[e.annotation]
-		has = has && !deleted
+		has = (has || e.listsAll) && !deleted
 		if has {
 			records[n.Name] = text
 		} else {

@@ -27,7 +27,7 @@ func trim(object runtime.Object) {
 		if slices.ContainsFunc(v.Spec.Taints, func(t corev1.Taint) bool { return t.Key == workload.ScaleDownTaint }) {
 			spec.Taints = []corev1.Taint{{Key: workload.ScaleDownTaint}}
 		}
-		status := corev1.NodeStatus{Addresses: v.Status.Addresses}
+		status := corev1.NodeStatus{Addresses: v.Status.Addresses, NodeInfo: corev1.NodeSystemInfo{BootID: v.Status.NodeInfo.BootID}}
 		if objects.IsSilent(v) {
 			status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionUnknown}}
 		}

@@ -111,6 +111,8 @@ type Node struct {
 	Silent    bool           // its condition Ready is Unknown
 	Tunnels   []netip.Addr   // of another plugin's tunnel devices; the node sends to pods from these too
 
+	Boot string `json:",omitempty"` // the ID that its kubelet reports; empty: none
+
 	// Leaving has those Addresses of the API servers that are no endpoints any more, but still have connections.
 	Leaving []netip.Addr `json:",omitempty"`
 

@@ -2,15 +2,11 @@ package encryption
 
 import (
 	"context"
-	"fmt"
-	"os"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
-	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/pkg/encryption/wireguard"
 	"github.com/weirnet/weir/pkg/util/wait"
@@ -31,7 +27,7 @@ func (s *site) deepenQueues(t *testing.T) (stop func()) {
 
 			// Each new key brings new sockets.
 			running.Go(func() {
-				for assert.NoError(t, enlargeSockets(pid)) {
+				for assert.NoError(t, box.EnlargeSockets(pid)) {
 					if !wait.Sleep(ctx, 100*time.Millisecond) {
 						return
 					}
@@ -40,23 +36,4 @@ func (s *site) deepenQueues(t *testing.T) (stop func()) {
 		}
 	}
 	return func() { cancel(); running.Wait() }
-}
-
-// enlargeSockets gives each socket of a process a large receive buffer.
-func enlargeSockets(pid int) error {
-	process, err := unix.PidfdOpen(pid, 0)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = unix.Close(process) }()
-
-	files, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
-	for _, file := range files {
-		number, _ := strconv.Atoi(file.Name())
-		if fd, err := unix.PidfdGetfd(process, number, 0); err == nil { // it may have been closed since
-			_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 32<<20) // some files are no sockets
-			_ = unix.Close(fd)
-		}
-	}
-	return err
 }

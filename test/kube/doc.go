@@ -10,7 +10,8 @@
 //	BesideKubeProxy   one node that has a former network plugin
 //	WithoutKubeProxy  one node, with the NetworkPolicy specs
 //	ServiceSpecs      Kubernetes' own specs of Services on three subnets, without kube-proxy
-//	Upgrade           from the last release, under the load of the day and with outside clients; then a node joins. There are four:
+//	ControlPlaneNode  a node with an endpoint of the Service kubernetes reboots, and its agent is held back for a minute
+//	Upgrade           from the last release, under the load of the day, with outside clients and watches; then a node joins. There are four:
 //	                  UpgradeByHelm, which also rolls back, and UpgradeByManifest, each OfANativeCluster and OfATunnelCluster
 //
 // These variables of make or of the environment change a run:

@@ -21,6 +21,7 @@ var rollbackChecks = []check{
 	{"idle connections still work", (*day).checkIdle},
 	{"no pod of node1 has crashed", (*day).checkRestarts},
 	{"no allowed connection breaks", flows("http|session|dns|udp|keep-alive|tls")},
+	{"no call to the API server fails, and no watch ends", flows("api|watch")},
 	{"nothing denied passes", flows("denied-udp|denied-tcp|serve|denied-http|denied-tls")},
 }
 
@@ -71,6 +72,8 @@ func (u upgradeTrial) install(command string) {
 	u.settle()
 	u.rate = 500
 	u.startWorkloads()
+	u.deploy("api")
+	u.deploy("watch")
 	if u.routing != "" {
 		u.requireRouting(u.routing)
 		u.startOutsideClients()
@@ -80,6 +83,7 @@ func (u upgradeTrial) install(command string) {
 // upgradeAndRollBack goes to the tree, back, and up again. The second upgrade meets what the release has made of the tree's files.
 func (u upgradeTrial) upgradeAndRollBack(values string) {
 	u.change("helm upgrade weir install/chart -n kube-system --set "+values, "install/chart")
+	u.deploy("second-watch")
 	u.change("helm rollback weir -n kube-system", u.chart)
 	u.change("helm upgrade weir install/chart -n kube-system --reuse-values", "install/chart")
 }

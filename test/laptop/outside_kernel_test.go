@@ -52,6 +52,7 @@ func TestAnOutsideClientOfAChainedClusterIsNoNode(t *testing.T) {
 
 	t.Run("audit alters no packet, and the check names the Services", s.auditNamesServices)
 	t.Run("a rule for the cluster admits no stranger", s.clusterAdmitsNoStranger)
+	t.Run("nor does a node that has booted without an agent", s.bootedNodeAdmitsNoStranger)
 	t.Run("nor does a block with the nodes", s.blockAdmitsNoStranger)
 	t.Run("a rule for the world admits strangers", s.worldAdmitsStrangers)
 	t.Run("audit removes the rules again", func(t *testing.T) {
@@ -239,6 +240,23 @@ func (s *exposed) clusterAdmitsNoStranger(t *testing.T) {
 	// flannel masquerades the hosts that route to a pod through another node.
 	box.Sh(t, n1, `nft 'table inet plugin { chain out { type nat hook postrouting priority 100; iifname "out" masquerade; }; }'`)
 	s.require(t, false, s.stranger, s.far.ownPorts())
+}
+
+func (s *exposed) bootedNodeAdmitsNoStranger(t *testing.T) {
+	n1, n2 := s.Boxes[0], s.Boxes[1]
+	toFar := s.publicPorts(echoPort)[2:]
+	require.NoError(t, n1.KillAgent())
+	box.Sh(t, n1.Node(), "nft delete table inet weir")
+	s.require(t, true, s.stranger, toFar)
+
+	s.run(t, 0, `kubectl patch node n1 --subresource=status --type=merge -p '{"status": {"nodeInfo": {"bootID": "second"}}}'`)
+	s.require(t, false, s.stranger, toFar)
+	s.restartAgent(t, n2)
+	s.require(t, false, s.stranger, toFar)
+
+	require.NoError(t, n1.StartReady(box.WaitReady))
+	s.require(t, true, n1.Node(), s.far.ownPorts())
+	s.require(t, false, s.stranger, toFar)
 }
 
 func (s *exposed) blockAdmitsNoStranger(t *testing.T) {

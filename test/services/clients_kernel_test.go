@@ -189,4 +189,25 @@ func (k *kubeSite) noLentRights(backend end) {
 	k.unanswered(slices.Concat(ways(k.n2, k.n1.addrs, nodePort), ways(apiServer, k.n1.addrs[:1], nodePort)))
 
 	k.answers(ways(apiServer, backend.addrs[:1], targetPort), backend)
+
+	// A node keeps only the rights of its address.
+	for _, c := range []struct {
+		admitted end
+		passes   bool
+	}{{k.n2, true}, {k.n1, false}} {
+		k.Boxes[0].Write("policy.yaml", fmt.Sprintf(`{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: p, namespace: x},
+  spec: {podSelector: {}, ingress: [{from: [{ipBlock: {cidr: %s/32}}, {ipBlock: {cidr: "%s/128"}}]}]}}`, c.admitted.addrs[0], c.admitted.addrs[1]))
+		k.InForce(1)
+		if c.passes {
+			k.answers(ways(k.n2, k.n1.addrs, nodePort), backend)
+		} else {
+			k.unanswered(ways(k.n2, k.n1.addrs, nodePort))
+		}
+
+		verdict := map[bool]string{true: "allow", false: "deny"}[c.passes]
+		for family, entry := range k.n1.addrs {
+			question := fmt.Sprintf("why %s %s -o json", k.n2.addrs[family], netip.AddrPortFrom(entry, nodePort))
+			require.Contains(k, k.weir(slices.Index([]string{"n1", "n2"}, backend.node), question), fmt.Sprintf(`"verdict": %q`, verdict))
+		}
+	}
 }

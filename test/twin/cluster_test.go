@@ -16,7 +16,6 @@ import (
 	"github.com/containernetworking/cni/libcni"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/cli/lab"
 	"github.com/weirnet/weir/pkg/bpf"
@@ -274,23 +273,9 @@ func (c *cluster) startWireGuardGo(n host) {
 }
 
 // enlargeWireGuardBuffers keeps a long transfer from pushing another scenario's datagram out while wireguard-go waits for a CPU.
-// The program has no setting for that, and net.core.rmem_default would hold for the whole machine.
 func (c *cluster) enlargeWireGuardBuffers() {
-	const descriptors = 64 // more than it has
 	for _, process := range c.wireGuards {
-		pidfd, err := unix.PidfdOpen(process.Pid(), 0)
-		require.NoError(c.t, err)
-		sockets := 0
-		for target := range descriptors {
-			if fd, err := unix.PidfdGetfd(pidfd, target, 0); err == nil {
-				if unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 32<<20) == nil {
-					sockets++
-				}
-				require.NoError(c.t, unix.Close(fd))
-			}
-		}
-		require.NoError(c.t, unix.Close(pidfd))
-		require.NotZero(c.t, sockets, "no socket of wireguard-go could be reached")
+		require.NoError(c.t, box.EnlargeSockets(process.Pid()))
 	}
 }
 

@@ -164,7 +164,10 @@ func (d difference) fromNodeSocket() bool { return d.client.isNode() && !d.mode.
 
 // intended has the differences of docs/services.md by their names there; nil: no scenario meets it.
 var intended = map[string]func(difference) bool{
-	"Less masquerading": func(d difference) bool { return d.replacesNodeAddress(clientAddress) },
+	"Less masquerading": func(d difference) bool {
+		mustMasquerade := d.callsOtherNode() && slices.Contains(d.mode.flags, "--routing=vxlan") && !slices.Contains(d.mode.flags, encrypted)
+		return d.replacesNodeAddress(clientAddress) && !mustMasquerade
+	},
 	"Forwarded clients": func(d difference) bool { return d.replacesNodeAddress(forwardedAddress) },
 	"Hairpin source":    func(d difference) bool { return d.replacesNodeAddress("169.254.42.1", "fd57:6569:72::1") },
 	"No backend left": func(d difference) bool {

@@ -72,6 +72,8 @@ func TestNoApplicationCanTellWeirFromPlainLinux(t *testing.T) {
 				s.callUnderDeny()
 			} else if i%8 == 6 {
 				s.usePrivilegedPorts()
+			} else if i%8 == 7 {
+				s.callOtherNode()
 			}
 			if *only < 0 || *only == i {
 				scenarios = append(scenarios, s)

@@ -1,6 +1,7 @@
 package ruleset
 
 import (
+	"context"
 	"net/netip"
 
 	"github.com/google/nftables"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/weirnet/weir/pkg/datapath/nft"
 	"github.com/weirnet/weir/pkg/types"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // Bits of the status of a connection in netfilter.
@@ -21,7 +23,17 @@ const (
 type Chained struct {
 	Enforces bool           // some namespace is enforced; otherwise there are no rules
 	Pods     []netip.Prefix // of all nodes, as far as they are known; they may overlap
+
+	// Unguarded has the addresses of the nodes that lack these rules, so nothing tells their clients from themselves.
+	// Their packets to the Exposed ports of local pods all count as those of clients.
+	Unguarded []netip.Addr
+	Exposed   []workload.Frontend
 }
+
+const unguardedSet = "unguarded"
+
+// UnguardedNodes returns Chained.Unguarded of the table in the kernel.
+func UnguardedNodes(ctx context.Context) []netip.Addr { return readAddressSet(ctx, unguardedSet) }
 
 func connectionStatus(bits uint32) nft.Exprs {
 	return nft.Exprs{&expr.Ct{Key: expr.CtKeySTATUS, Register: 1}}.And(hostOrder.PutUint32(bits))
@@ -59,6 +71,14 @@ func (b *builder) masqueradedClients(r Chained) {
 			b.Append(c, "", toService, request, forwarded, limitTTL(f))
 			b.Append(c, "", destination(f), pods[f], request, forwarded, limitTTL(f))
 		}
+	}
+}
+
+// unguardedClients lowers the TTL for the nodes that cannot do it themselves.
+func (b *builder) unguardedClients(r Chained) {
+	c := b.chain("unguarded", nftables.ChainTypeFilter, nftables.ChainHookForward, 0)
+	for _, f := range nft.Families {
+		b.Append(c, "", source(f), b.addressSet(unguardedSet, f, r.Unguarded), b.toAnyOf("exposed", f, r.Exposed), limitTTL(f))
 	}
 }
 

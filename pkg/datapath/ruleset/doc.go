@@ -7,7 +7,7 @@
 // to other nodes past the tunnel, with the node's address. Beside kube-proxy, it gives forwarded clients
 // a source without rights, and ends routing loops.
 // With encryption it drops plaintext between nodes.
-// In chained mode it only lowers the TTL of the clients that the node masquerades.
+// In chained mode it only lowers the TTL of the clients that the node masquerades, or that a node without an agent may have.
 // Rules.Apply puts the table in force, and List shows whether somebody has changed it.
 // The package never runs nft. Its tests compare the table with one that nft makes from text.
 //

@@ -54,7 +54,7 @@ func (b *builder) markNodeCalls(r Rules, c *nftables.Chain, pools map[nft.Family
 	isTCP := nft.Meta(expr.MetaKeyL4PROTO).Is(unix.IPPROTO_TCP)
 	b.Append(choose, "", isTCP, nft.Payload(expr.PayloadBaseTransportHeader, flagsOffset, 1).And([]byte{syn | ack}).IsNot(syn), nft.Accept)
 	for _, f := range nft.Families {
-		b.Append(choose, "", b.toHostPort(f, r.NodeCalls.HostPorts), nft.Accept)
+		b.Append(choose, "", b.toAnyOf("host_ports", f, r.NodeCalls.HostPorts), nft.Accept)
 	}
 	b.Append(choose, "", nft.Exprs{nft.JumpTo(beside)})
 
@@ -62,28 +62,6 @@ func (b *builder) markNodeCalls(r Rules, c *nftables.Chain, pools map[nft.Family
 		b.Append(beside, "", limitTTL(f))
 	}
 	b.Append(beside, "", nft.SetMark(route.MainMark, route.MainMark), nft.Accept)
-}
-
-// toHostPort adds a set with the host ports of a family, and returns the match of a packet to one of them.
-func (b *builder) toHostPort(f nft.Family, hostPorts []workload.Frontend) nft.Exprs {
-	const portOffset, portLength = 2, 2
-
-	// The parts of a key lie in consecutive registers of 4 bytes.
-	var elements []nftables.SetElement
-	for _, h := range hostPorts {
-		if a := h.Addr.Addr(); a.BitLen() == f.Bits() {
-			key := slices.Concat(a.AsSlice(), []byte{byte(h.Proto), 0, 0, 0}, netOrder.PutUint16(h.Addr.Port()), []byte{0, 0})
-			elements = append(elements, nftables.SetElement{Key: key})
-		}
-	}
-	afterAddress := unix.NFT_REG32_00 + f.Type.Bytes/4
-	protocolAndPort := nft.Exprs{
-		&expr.Meta{Register: afterAddress, Key: expr.MetaKeyL4PROTO},
-		&expr.Payload{DestRegister: afterAddress + 1, Base: expr.PayloadBaseTransportHeader, Offset: portOffset, Len: portLength},
-	}
-
-	keyType := nftables.MustConcatSetType(f.Type, nftables.TypeInetProto, nftables.TypeInetService)
-	return slices.Concat(destination(f), protocolAndPort, b.hashSet("host_ports_"+f.Name, keyType, elements))
 }
 
 // translateNodeCalls gives the marked calls the node's end of the tunnel as their source. Netfilter would end a
@@ -101,18 +79,5 @@ func (b *builder) translateNodeCalls(r Rules, c *nftables.Chain, pools map[nft.F
 	}
 }
 
-// CalledNodes returns NodeCalls.Nodes of the table in the kernel. It finds none in what it cannot read.
-func CalledNodes(ctx context.Context) (nodes []netip.Addr) {
-	_ = nft.With(ctx, func(c nft.Conn) error {
-		for _, f := range nft.Families {
-			elements, _ := c.Elements(table, calledSet+"_"+f.Name)
-			for _, e := range elements {
-				if a, ok := netip.AddrFromSlice(e.Key); ok {
-					nodes = append(nodes, a)
-				}
-			}
-		}
-		return nil
-	})
-	return nodes
-}
+// CalledNodes returns NodeCalls.Nodes of the table in the kernel.
+func CalledNodes(ctx context.Context) []netip.Addr { return readAddressSet(ctx, calledSet) }

@@ -1,12 +1,16 @@
 package ruleset
 
 import (
+	"context"
 	"net/netip"
+	"slices"
 
 	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
 	"github.com/weirnet/weir/pkg/datapath/nft"
+	"github.com/weirnet/weir/pkg/workload"
 )
 
 // hashSet adds a set of a fixed size. The kernel would resize another one in the background,
@@ -18,6 +22,45 @@ func (b *builder) hashSet(name string, key nftables.SetDatatype, elements []nfta
 // addressSet adds the set NAME_ip or NAME_ip6 with the addresses of that family.
 func (b *builder) addressSet(name string, f nft.Family, addresses []netip.Addr) nft.Exprs {
 	return b.hashSet(name+"_"+f.Name, f.Type, f.Elements(addresses))
+}
+
+// readAddressSet returns the sorted addresses that addressSet has written. It finds none in what it cannot read.
+func readAddressSet(ctx context.Context, name string) (addresses []netip.Addr) {
+	_ = nft.With(ctx, func(c nft.Conn) error {
+		for _, f := range nft.Families {
+			elements, _ := c.Elements(table, name+"_"+f.Name)
+			for _, e := range elements {
+				if a, ok := netip.AddrFromSlice(e.Key); ok {
+					addresses = append(addresses, a)
+				}
+			}
+		}
+		return nil
+	})
+	slices.SortFunc(addresses, netip.Addr.Compare)
+	return addresses
+}
+
+// toAnyOf adds the set NAME_ip or NAME_ip6 with the ports of that family, and returns the match of a packet to one of them.
+func (b *builder) toAnyOf(name string, f nft.Family, ports []workload.Frontend) nft.Exprs {
+	const portOffset, portLength = 2, 2
+
+	// The parts of a key lie in consecutive registers of 4 bytes.
+	var elements []nftables.SetElement
+	for _, p := range ports {
+		if a := p.Addr.Addr(); a.BitLen() == f.Bits() {
+			key := slices.Concat(a.AsSlice(), []byte{byte(p.Proto), 0, 0, 0}, netOrder.PutUint16(p.Addr.Port()), []byte{0, 0})
+			elements = append(elements, nftables.SetElement{Key: key})
+		}
+	}
+	afterAddress := unix.NFT_REG32_00 + f.Type.Bytes/4
+	protocolAndPort := nft.Exprs{
+		&expr.Meta{Register: afterAddress, Key: expr.MetaKeyL4PROTO},
+		&expr.Payload{DestRegister: afterAddress + 1, Base: expr.PayloadBaseTransportHeader, Offset: portOffset, Len: portLength},
+	}
+
+	keyType := nftables.MustConcatSetType(f.Type, nftables.TypeInetProto, nftables.TypeInetService)
+	return slices.Concat(destination(f), protocolAndPort, b.hashSet(name+"_"+f.Name, keyType, elements))
 }
 
 // tcpOrUDP adds a set for one rule. The kernel completes its name.

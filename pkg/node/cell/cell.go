@@ -59,6 +59,9 @@ type Config struct {
 	Probe         time.Duration // how often other nodes are probed; 0: never
 	Chained       bool          // another plugin connects the pods
 
+	// Boots is for chained mode; nil: the nodes share none.
+	Boots cluster.BootExchange
+
 	// OpenKeyExchange is called if the node has encryption. One that is off may have no exchange.
 	OpenKeyExchange func() (encryption.Exchange, error)
 }
@@ -154,6 +157,9 @@ func startBypass(_ context.Context, m bypass) error {
 
 func (c Config) newCluster(rows *tables.Tables, ips *ipcache.IPCache, pipeline *ingest.Pipeline, maps *pinned.Maps, l *loader.Loader, e *encryption.Manager) *cluster.Cluster {
 	nodes := cluster.New(c.Routing, rows, ips, pipeline.Complete)
+	if c.Boots != nil {
+		nodes.UseBoots(c.Boots)
+	}
 	nodes.UseOverlay(cluster.Overlay{Peers: maps.Tunnels, Encryption: e, Programs: func(ctx context.Context) (from, to attach.Uplink, err error) {
 		programs, err := l.Shared(ctx, loader.Overlay)
 		return programs[loader.HookFromOverlay], programs[loader.HookToOverlay], err

@@ -19,7 +19,10 @@ func (c Config) chainedModule() startup.Module {
 	return startup.Module{
 		ID: "node", Does: "identities of nodes and their pods",
 		Provide: []any{newEmptyLeases, newChainedKeeper, c.newNode, c.newCluster, c.newEncryption, c.newProber, c.newStandIns, newPorts},
-		Steps:   append(c.commonSteps(), startup.Do(startup.Node, startChained, stepStandIns, adopt.StepLabels)),
+		Steps: append(c.commonSteps(),
+			startup.Do(startup.Node, startChained, stepStandIns, adopt.StepLabels),
+			startup.Loop("exchanging the boots of nodes", exchangeBoots, startup.Requests),
+		),
 	}
 }
 
@@ -29,6 +32,11 @@ func newEmptyLeases(rows *tables.Tables) (*ipam.PodLeases, error) {
 
 func newChainedKeeper(nodes *cluster.Cluster, warnings *health.Registry, log *slog.Logger) *upkeep.Keeper {
 	return upkeep.New(log, warnings, nodes.ForeignSteps()...)
+}
+
+func exchangeBoots(ctx context.Context, m nodes) error {
+	m.Cluster.ExchangeBoots(ctx, m.Keeper.Wake)
+	return nil
 }
 
 func startChained(ctx context.Context, m nodes) error {

@@ -76,6 +76,7 @@ type Cluster struct {
 	complete func() bool
 	overlay  Overlay
 	tracker  routerTracker // nil: there are no router pods
+	guards   *guards       // nil: the nodes share no boots
 
 	shown    atomic.Pointer[[]Node]
 	mtu      atomic.Int64           // of the uplinks; 0: not known
@@ -139,23 +140,32 @@ func (c *Cluster) Steps() []upkeep.Step {
 }
 
 // Watch calls changed once the sources are in sync, and after every change of a node's network or of
-// a pod with host ports, until ctx ends.
+// the ports that the nftables table lists, until ctx ends.
 func (c *Cluster) Watch(ctx context.Context, changed func()) {
 	_, more := c.tables.Synced(c.tables.DB.ReadTxn())
-	var hostPorts <-chan struct{}
+	var hostPorts, services <-chan struct{}
 	for {
+		concernsTable := true
 		select {
 		case <-ctx.Done():
 			return
 		case <-more:
 		case <-hostPorts:
+		case <-services:
+			concernsTable = c.guards.hasAny.Load()
 		}
+
 		txn := c.tables.DB.ReadTxn()
 		_, more = c.tables.NodeNetworks(txn)
 		if c.cfg.Tunnel.On {
 			_, hostPorts = c.tables.PodsWithHostPorts(txn)
 		}
-		changed()
+		if c.guards != nil {
+			_, services = c.tables.Services.AllWatch(txn)
+		}
+		if concernsTable {
+			changed()
+		}
 	}
 }
 

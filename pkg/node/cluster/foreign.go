@@ -27,7 +27,7 @@ func (c *Cluster) ForeignSteps() []upkeep.Step {
 		Due:    c.outdated,
 		Ensure: c.followForeign,
 	}
-	return []upkeep.Step{prefixes, c.tableStep()}
+	return []upkeep.Step{prefixes, c.unguardedStep(), c.tableStep(), c.bootStep()}
 }
 
 // foreignRules returns no rules while all pods are audited, because audit alters no packet.
@@ -41,6 +41,9 @@ func (c *Cluster) foreignRules() (r ruleset.Rules) {
 		r.Chained.Pods = append(r.Chained.Pods, p)
 	}
 	slices.SortFunc(r.Chained.Pods, netip.Prefix.Compare)
+	if g := c.guards; g != nil && len(g.unguarded) > 0 {
+		r.Chained.Unguarded, r.Chained.Exposed = g.unguarded, g.exposed
+	}
 	return r
 }
 

@@ -49,6 +49,7 @@ func Node(d k8s.Document, n *corev1.Node, o Options) (*workload.Node, *source.Pr
 		Draining: isDraining(n),
 		Cordoned: IsCordoned(n),
 		Silent:   IsSilent(n),
+		Boot:     n.Status.NodeInfo.BootID,
 	}
 
 	// The address of such a Node is that of a pod, which must keep its labels. Nobody routes its prefixes.

@@ -33,6 +33,11 @@ workloads:
 - {stage: node3, name: client3, role: client, node: node3, flows: [udp echo1 10, udp echo2 10, session db 5, http web 10]}
 - {stage: node3, name: stranger3, role: stranger, node: node3, flows: [denied-udp echo1 20, denied-tcp db 5]}
 
+- {stage: api, name: caller1, role: controller, node: node1, flows: [api 10.96.0.1 2]}
+- {stage: api, name: caller2, role: controller, node: node2, flows: [api 10.96.0.1 2]}
+- {stage: watch, name: watcher-of-release, role: controller, node: node2, flows: [watch 10.96.0.1 1]}
+- {stage: second-watch, name: watcher-of-tree, role: controller, node: node2, flows: [watch 10.96.0.1 1]}
+
 - {stage: hook, name: hooked, role: client, node: node2, hook: [login db 1], flows: [session db 5]}
 
 # Each Service has count ports from port on. If one has a backend on node2, add it to servedByNode2 in the test.
@@ -53,3 +58,4 @@ policies:
   echo: {ingress: [{from: [{podSelector: {matchExpressions: [{key: role, operator: In, values: [client, confined]}]}}]}]}
   client: {egress: [{to: [{podSelector: {matchExpressions: [{key: role, operator: In, values: [db, web, echo]}]}}]}]}
   stranger: {egress: [{}]}
+  controller: {egress: [{ports: [{port: 6443}]}]}

@@ -27,7 +27,9 @@ var kinds = map[string]func(*flow){
 	"denied-http": deniedRequests,
 	"tls":         allowedHandshakes,
 	"denied-tls":  deniedHandshakes,
+	"api":         apiCalls,
 	// NUMBER is the connections.
+	"watch":  watch,
 	"login":  login,
 	"pool":   pool,
 	"listen": listen,
