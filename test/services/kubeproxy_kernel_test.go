@@ -53,7 +53,24 @@ func TestOutsideClientsOfKubeProxy(t *testing.T) {
 	})
 	run("a source port takes no verdict to its next client", k.reusedSourcePort)
 	run("nodes and the API server get no rights that way", func() { k.noLentRights(k.far) })
+	run("a host port sees the calling pod beside foreign masquerading", k.hostPortKeepsTheSource)
 	run("announcements follow the API server, and stay without it", k.announcements)
+}
+
+// hostPortKeepsTheSource lets a pod call its own node, which leads the call to the pod of the other node, as portmap would to a local one.
+func (k *kubeSite) hostPortKeepsTheSource() {
+	const hostPort, privilegedPort = 30999, 700
+	k.enforce("ingress: [{fromEntities: [all]}]")
+	box.Sh(k, k.n1.ns, `nft 'table inet admin { chain post { type nat hook postrouting priority 100; ct status dnat masquerade; }
+	  chain pre { type nat hook prerouting priority -100; meta l4proto { tcp, udp } th dport %d dnat ip to %s; meta l4proto { tcp, udp } th dport %[1]d dnat ip6 to %[3]s; }; }'`,
+		hostPort, netip.AddrPortFrom(k.far.addrs[0], targetPort), netip.AddrPortFrom(k.far.addrs[1], targetPort))
+	defer box.Sh(k, k.n1.ns, "nft delete table inet admin")
+
+	for _, w := range ways(k.near, k.n1.addrs, hostPort) {
+		for _, w.port = range []uint16{0, privilegedPort} {
+			require.Equal(k, k.near.addrs[w.family], k.ask(w).seen, "%s from port %d", w, w.port)
+		}
+	}
 }
 
 // startAPIServer starts one on the router, and moves the Nodes there.

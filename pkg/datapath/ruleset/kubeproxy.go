@@ -86,6 +86,7 @@ func (b *builder) forwardedClients(k KubeProxy, podLinks string, pods map[nft.Fa
 		b.Append(c, "", betweenPods, localClient, protocol, b.tcpOrUDP(), unprivileged,
 			movePort(f, firstNetfilterPort, firstPortAtBackend-1))
 		b.Append(c, "", betweenPods, protocol, b.tcpOrUDP(), unprivileged, movePort(f, firstPortAtBackend, lastNetfilterPort))
+		b.Append(c, "", betweenPods, f.KeepSource(table)) // or another program could masquerade the rest
 
 		// The IPv6 address has a route only for the node's own ICMP errors; see pkg/node/cluster.
 		if a.Is6() {

@@ -147,7 +147,7 @@ func (g *guards) judgeNodes(nodes []Node, boots map[string]string) {
 		verdicts[n.Name] = isUnguarded
 
 		if isUnguarded && !n.Local {
-			g.unguarded = slices.Concat(g.unguarded, n.Addresses, n.Tunnels)
+			g.unguarded = append(g.unguarded, slices.Concat(n.Addresses, n.Tunnels)...)
 			for _, p := range n.PodCIDRs { // see foreignIdentities
 				g.unguarded = append(g.unguarded, p.Addr(), workload.DefaultGateway(p))
 			}
