@@ -256,6 +256,7 @@ func (p tunnelPair) dropped(t *testing.T, reason drop.Reason) uint64 {
 func (p tunnelPair) forgedPacketsAreDropped(t *testing.T) {
 	const right = 6
 	target, n2 := netip.AddrPortFrom(p.nodes[0].Uplink[p.outer], 8472), p.nodes[1].Uplink[p.outer]
+	gateway := netip.PrefixFrom(p.a.Addresses[p.outer], []int{24, 64}[p.outer]).Masked().Addr().Next()
 	host := p.Record.Hosts[0].Netns
 	box.Sh(t, p.Node(), "sysctl net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.out0.rp_filter=0")
 	box.Sh(t, host, "ip addr add %s dev lo %s", n2, []string{"", "nodad"}[p.outer])
@@ -263,7 +264,11 @@ func (p tunnelPair) forgedPacketsAreDropped(t *testing.T) {
 	for i, b := range p.b.Addresses {
 		server := udp(t, p.a.Netns, p.a.Addresses[i], 0)
 		forge := func(ns lab.Netns, outer, inner netip.Addr, vni uint32) {
-			_, err := udp(t, ns, outer, 0).WriteToUDPAddrPort(encapsulated(t, vni, inner, server), target)
+			to := target
+			if ns == p.b.Netns { // at the node's address, its own node would stop it
+				to = netip.AddrPortFrom(gateway, target.Port())
+			}
+			_, err := udp(t, ns, outer, 0).WriteToUDPAddrPort(encapsulated(t, vni, inner, server), to)
 			require.NoError(t, err)
 		}
 		for what, f := range map[string]struct {
@@ -295,6 +300,8 @@ func (p tunnelPair) forgedPacketsAreDropped(t *testing.T) {
 		require.Contains(t, string(out), "not permitted")
 		_, err := udp(t, p.b.Netns, b, 0).WriteToUDPAddrPort([]byte{0}, netip.AddrPortFrom(outside.Addresses[i], 8472))
 		require.NoError(t, err)
+		_, err = udp(t, p.b.Netns, p.b.Addresses[p.outer], 0).WriteToUDPAddrPort(encapsulated(t, right, p.nodes[1].Uplink[i], server), target)
+		require.NoError(t, err)
 
 		// The receiver's table stops a pod's source beside the tunnel.
 		before := box.Sh(t, p.n1.Node(), "nft list chain inet weir sources")
@@ -307,8 +314,8 @@ func (p tunnelPair) forgedPacketsAreDropped(t *testing.T) {
 		forge(host, n2, b, right)
 		receive(t, server)
 	}
-	counted := regexp.MustCompile([]string{"(?s)packets 3 .*packets 1 ", "(?s)packets 1 .*packets 3 "}[p.outer])
-	p.n2.Eventually("the table counts all four", func() bool { return counted.MatchString(box.Sh(t, p.n2.Node(), "nft list chain inet weir tunnel")) })
+	counted := regexp.MustCompile([]string{"(?s)packets 5 .*packets 1 ", "(?s)packets 1 .*packets 5 "}[p.outer])
+	p.n2.Eventually("the table counts all six", func() bool { return counted.MatchString(box.Sh(t, p.n2.Node(), "nft list chain inet weir tunnel")) })
 }
 
 func (p tunnelPair) floatingAddressReachesPods(t *testing.T) {
