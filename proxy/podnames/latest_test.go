@@ -57,24 +57,27 @@ func TestRecordsPastTheirTTLMakeRoom(t *testing.T) {
 }
 
 func TestAPodAtItsLimitGetsEachNewAddressAndKeepsThoseInUse(t *testing.T) {
-	const inUse, unused, hour = 1 << 20, 1 << 21, 3600
-	r := newRig(t, 1, "*.crawl")
-	learn := func(n int) {
-		a := answer(1, 0, fmt.Sprint(n, ".crawl"), n)
-		a.TTL = hour
-		r.Learn(a)
-		require.Equal(t, "[*.crawl]", r.at(1, n))
-	}
-
-	learn(inUse)
-	learn(unused)
-	for i := range 2 * limits[classOwn].pod {
-		r.now = uint32(2 + i/300)
-		learn(i)
-		if i%1000 == 0 {
-			r.connect(1, inUse)
+	const hour = 3600
+	for _, first := range []int{0, firstIPv6} {
+		inUse, unused := first+1<<20, first+1<<21
+		r := newRig(t, 1, "*.crawl")
+		learn := func(n int) {
+			a := answer(1, 0, fmt.Sprint(n, ".crawl"), n)
+			a.TTL = hour
+			r.Learn(a)
+			require.Equal(t, "[*.crawl]", r.at(1, n))
 		}
+
+		learn(inUse)
+		learn(unused)
+		for i := range 2 * limits[classOwn].pod {
+			r.now = uint32(2 + i/300)
+			learn(first + i)
+			if i%1000 == 0 {
+				r.connect(1, inUse)
+			}
+		}
+		require.Positive(t, r.problems[wire.NamesFull])
+		require.Equal(t, "[*.crawl][]", r.at(1, inUse)+r.at(1, unused))
 	}
-	require.Positive(t, r.problems[wire.NamesFull])
-	require.Equal(t, "[*.crawl][]", r.at(1, inUse)+r.at(1, unused))
 }

@@ -118,7 +118,13 @@ func (r *rig) judge() { r.SetTrust(r.verdicts()) }
 
 func (r *rig) pass(seconds uint32) { r.now += seconds; r.Sweep() }
 
+// firstIPv6 is the lowest number for which addr returns an IPv6 address.
+const firstIPv6 = 1 << 30
+
 func addr(n int) netip.Addr {
+	if n >= firstIPv6 {
+		return netip.AddrFrom16([16]byte{0xfd, 13: byte(n >> 16), byte(n >> 8), byte(n)})
+	}
 	return netip.AddrFrom4([4]byte{10, byte(n >> 16), byte(n >> 8), byte(n)})
 }
 

@@ -58,3 +58,33 @@ func TestADeletedRoutingRuleIsAnAlarm(t *testing.T) {
 		require.Equal(t, []Alarm{{Damage: DamageNode, Who: alarms[0].Who}}, alarms)
 	}
 }
+
+func TestOnlyTheRulesOfOthersThanKubeProxyAreAnAlarm(t *testing.T) {
+	testutils.Kernel(t, testutils.Tool("nft"))
+	l, err := ListenFilter()
+	require.NoError(t, err)
+	defer l.Close()
+	isAlarm := func(command string, patience time.Duration) bool {
+		out, err := exec.CommandContext(t.Context(), "nft", command).CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		require.NoError(t, l.socket.SetReadDeadline(time.Now().Add(patience)))
+		_, err = l.Next()
+		return err == nil
+	}
+
+	for _, command := range []string{
+		"table ip kube-proxy { chain services { drop; }; }",
+		"table ip filter { chain KUBE-SERVICES { drop; }; set banned { type ipv4_addr; }; }",
+		"add element ip filter banned { 192.0.2.1 }",
+	} {
+		require.False(t, isAlarm(command, 50*time.Millisecond), command)
+	}
+	for _, command := range []string{
+		"add chain ip filter FORWARD { type filter hook forward priority 0; }",
+		"add rule ip filter FORWARD jump KUBE-SERVICES",
+		"add chain ip filter FORWARD { policy drop; }",
+		"flush chain ip filter FORWARD",
+	} {
+		require.True(t, isAlarm(command, time.Minute), command)
+	}
+}
