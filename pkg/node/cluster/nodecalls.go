@@ -103,7 +103,8 @@ func (c *Cluster) endOutdatedCalls(was, now ruleset.Rules) error {
 	}
 
 	return nfct.DeleteIf(func(e nfct.Entry) bool {
-		pod, source, server := e.Original.From.Addr(), e.Reply.To.Addr(), e.Reply.From
+		pod, source := e.Original.From.Addr(), e.Reply.To.Addr()
+		server := e.Reply.From
 		if source == pod || !anyContains(c.cfg.Pools, pod) {
 			return false
 		}
