@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -92,6 +93,37 @@ func TestARuleOfTheFirewallHoldsAtOnceBetweenLocalPods(t *testing.T) {
 			require.NoError(t, err)
 		}
 	}
+}
+
+// The last release lets local pods pass the firewall by, so netfilter does not know their connections.
+func TestLocalConnectionsSurviveAnUpgradeBehindAStatefulFirewall(t *testing.T) {
+	env := testutils.Kernel(t, tools...)
+	release := box.FormerBinaries(t, box.LastRelease(t))
+	n := box.Start(t, box.Options{
+		BPFRoot:  env.BPFRoot,
+		Binaries: release,
+		Files:    map[string]string{"a.yaml": box.PodYAML("t", "a", "", ""), "b.yaml": box.PodYAML("t", "b", "", "")},
+	})
+	p := &firewallPair{pair: pair{n1: n, n2: n}}
+	p.a = n.Add(lab.Pod{Namespace: "t", Name: "a"})
+	p.b = n.Add(lab.Pod{Namespace: "t", Name: "b", Ports: []lab.Port{tcp80}})
+	box.Sh(t, n.Node(), statefulFirewall)
+
+	for range 2 {
+		p.awaitTraffic(p.a, p.b)
+		p.connect(t)
+		p.exchange(t)
+
+		n.Record.Agent = box.Binary(t, "weir-agent")
+		n.Restart(t)
+		p.requireCut(t)
+		p.connect(t)
+		p.exchange(t)
+
+		n.Record.Agent = filepath.Join(release, "weir-agent")
+		n.Restart(t)
+	}
+	p.exchange(t)
 }
 
 // get returns the status line of the answer to a request of pod a.

@@ -117,7 +117,10 @@ var (
 		{"bypass+tunnel", noKubeProxy, []string{"--routing=vxlan", bypass}},
 		{"native+nftables", apiserver.NFTables, []string{"--routing=native"}},
 		{"tunnel+legacy", apiserver.IPTablesLegacy, []string{"--routing=vxlan"}},
+		behindFirewall,
 	}
+	// The nodes of this mode have a rule that could drop the packets of pods, so all of them pass the stack.
+	behindFirewall = mode{"firewall", iptables, []string{"--routing=vxlan"}}
 	// The agents of this mode go after the first phase, without their cleanup.
 	auditRemoved       = mode{"audit-removed", iptables, []string{chained}}
 	chainedEnforcement = mode{"chained-enforcement", iptables, []string{chained, enforcing}}
@@ -162,6 +165,9 @@ func (c *cluster) start() {
 		box.Forward(c.t, c.api, c.netns(n.name), nil)
 		if c.hasKubeProxy() {
 			c.startKubeProxy(n)
+		}
+		if c.name == behindFirewall.name {
+			c.sh(n.name, "nft 'table inet admin { chain f { type filter hook forward priority 0; ct state invalid drop; }; }'")
 		}
 		if c.isPlain() || c.isChained() {
 			c.configurePlainNode(n)

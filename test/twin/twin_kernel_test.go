@@ -171,7 +171,7 @@ func startTwin(t *testing.T, bin, modes string) *twin {
 		chosen = nil
 		for name := range strings.SplitSeq(modes, ",") {
 			i := slices.IndexFunc(weirModes, func(m mode) bool { return m.name == name })
-			require.GreaterOrEqual(t, i, 0, "there is no mode %q; give native, tunnel, encryption or shortcut, each also with +kube-proxy; native+nftables; tunnel+legacy; direct; bypass; bypass+tunnel; audit; or audit-removed", name)
+			require.GreaterOrEqual(t, i, 0, "there is no mode %q; give native, tunnel, encryption or shortcut, each also with +kube-proxy; native+nftables; tunnel+legacy; firewall; direct; bypass; bypass+tunnel; audit; or audit-removed", name)
 			chosen = append(chosen, weirModes[i])
 		}
 	}
