@@ -247,6 +247,8 @@ static __always_inline int from_ip(struct __sk_buff *skb, struct packet *p, cons
 		return err;
 	err = within_bandwidth(skb, p, &key, owner, DIR_EGRESS);
 #ifdef ENABLE_L7
+	/* A packet for a local pod that must pass the stack goes to the proxy at that pod's hook; see filtered.h.
+	 * Only this hook knows that a flow is late, so it resets such a one itself. */
 	if (p->leg != LEG_DIRECT && !err && (IS_CHAINED || IS_ROUTER || !to || !p->stack || (p->l7 & L7_LATE)))
 		return lb_translate(skb, p, false) ?: deliver_proxy(skb, p);
 #endif

@@ -18,7 +18,7 @@ func (r Rules) keepsNodesBesideTunnel() bool {
 // and those that lead to it, as by a host port. The pod's address would route its packets into the tunnel. A reverse path
 // filter would then drop those that come beside it, and the other node would drop replies from a virtual address.
 // It runs after the translation of destinations, and before the egress gateway sets its marks.
-func (b *builder) besideTunnel(r Rules) {
+func (b *builder) besideTunnel(r Rules, called map[nft.Family]nft.Exprs) {
 	const reply = 1
 	originalDestination := map[int]expr.CtKey{32: 20, 128: 22} // NFT_CT_DST_IP and NFT_CT_DST_IP6
 
@@ -28,8 +28,8 @@ func (b *builder) besideTunnel(r Rules) {
 	b.Append(c, "", nft.Meta(expr.MetaKeyMARK).And(hostOrder.PutUint32(markMask)).IsNot(0, 0, 0, 0), nft.Accept)
 
 	pools := b.prefixSets("own", r.Pools)
-	if len(r.NodeCalls.Nodes) > 0 {
-		b.markNodeCalls(r, c, pools)
+	if called != nil {
+		b.markNodeCalls(r, c, pools, called)
 	}
 	b.Append(c, "", connectionStatus(statusDNAT|statusSNAT).Is(0, 0, 0, 0), nft.Accept)
 
@@ -42,7 +42,7 @@ func (b *builder) besideTunnel(r Rules) {
 		b.Append(c, "", source(f), nodes, mark) // the reverse path filter asks for the route of the reply
 
 		// A call of the gateway address has come through the tunnel.
-		called := nft.Exprs{nft.DirectedCt{Ct: &expr.Ct{Key: originalDestination[f.Bits()], Register: 1}}}
-		b.Append(c, "", fromPod, isReply, destination(f), nodes, called, pools[f].Missing(), mark)
+		firstDestination := nft.Exprs{nft.DirectedCt{Ct: &expr.Ct{Key: originalDestination[f.Bits()], Register: 1}}}
+		b.Append(c, "", fromPod, isReply, destination(f), nodes, firstDestination, pools[f].Missing(), mark)
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 // masquerade adds the translation. It runs after that of other programs (srcnat is 100),
 // and skips packets that kube-proxy (0x4000) or portmap (0x2000) has marked for its own.
-func (b *builder) masquerade(r Rules) {
+func (b *builder) masquerade(r Rules, called map[nft.Family]nft.Exprs) {
 	c := b.chain("outside", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, 101)
 	pools := b.prefixSets("pools", r.Pools)
 	inside := b.prefixSets("inside", r.Inside)
@@ -32,8 +32,8 @@ func (b *builder) masquerade(r Rules) {
 		b.Append(c, "", ownToTunnel, source(f).IsNot(a.AsSlice()...), source(f), pools[f].Missing(), nft.Exprs{&expr.Masq{}})
 	}
 
-	if len(r.NodeCalls.Nodes) > 0 {
-		b.translateNodeCalls(r, c, pools)
+	if called != nil {
+		b.translateNodeCalls(r, c, pools, called)
 	}
 	for _, f := range nft.Families {
 		b.Append(c, "", destination(f), inside[f], nft.Accept)

@@ -26,11 +26,24 @@ type NodeCalls struct {
 	HostPorts []workload.Frontend // of those nodes; they stay in the tunnel, so that their pods know the client
 }
 
+// calledSets adds the sets of NodeCalls.Nodes, and returns the lookups in them; nil: there is no such node.
+func (b *builder) calledSets(calls NodeCalls) map[nft.Family]nft.Exprs {
+	if len(calls.Nodes) == 0 {
+		return nil
+	}
+
+	lookups := map[nft.Family]nft.Exprs{}
+	for _, f := range nft.Families {
+		lookups[f] = b.addressSet(calledSet, f, calls.Nodes)
+	}
+	return lookups
+}
+
 // markNodeCalls adds the rules that choose the way to the chain c, which runs before the routing.
 //
 // The first packet chooses, and the others follow its translation. So a connection that began in the tunnel stays there.
 // The low TTL tells the other node that a pod has called, in case this one does not know of a host port yet.
-func (b *builder) markNodeCalls(r Rules, c *nftables.Chain, pools map[nft.Family]nft.Exprs) {
+func (b *builder) markNodeCalls(r Rules, c *nftables.Chain, pools, called map[nft.Family]nft.Exprs) {
 	const (
 		original    = 0
 		flagsOffset = 13
@@ -42,8 +55,7 @@ func (b *builder) markNodeCalls(r Rules, c *nftables.Chain, pools map[nft.Family
 	isRequest := nft.Exprs{&expr.Ct{Key: expr.CtKeyDIRECTION, Register: 1}}.Is(original)
 	isTranslated := connectionStatus(statusSNAT).IsNot(0, 0, 0, 0)
 	for _, f := range nft.Families {
-		called := b.addressSet(calledSet, f, r.NodeCalls.Nodes)
-		b.Append(c, "", fromPod, destination(f), called, source(f), pools[f], isRequest, nft.Exprs{nft.JumpTo(choose)})
+		b.Append(c, "", fromPod, destination(f), called[f], source(f), pools[f], isRequest, nft.Exprs{nft.JumpTo(choose)})
 	}
 
 	beside := b.Chain(table, "as_node")
@@ -66,15 +78,14 @@ func (b *builder) markNodeCalls(r Rules, c *nftables.Chain, pools map[nft.Family
 
 // translateNodeCalls gives the marked calls the node's end of the tunnel as their source. Netfilter would end a
 // masqueraded connection when its device changes, as it does under an agent that leads all calls into the tunnel.
-func (b *builder) translateNodeCalls(r Rules, c *nftables.Chain, pools map[nft.Family]nft.Exprs) {
+func (b *builder) translateNodeCalls(r Rules, c *nftables.Chain, pools, called map[nft.Family]nft.Exprs) {
 	marked := nft.Meta(expr.MetaKeyMARK).And(hostOrder.PutUint32(markMask)).Is(hostOrder.PutUint32(route.MainMark)...)
 	besideTunnel := nft.Meta(expr.MetaKeyOIFNAME).IsNot([]byte(r.Tunnel.Device)...) // the table main may lack a route
 
 	translate := b.Chain(table, "node_source")
 	for _, a := range r.Tunnel.Local {
 		f := nft.FamilyOf(a)
-		called := b.addressSet("translated", f, r.NodeCalls.Nodes)
-		b.Append(c, "", marked, besideTunnel, destination(f), called, nft.Exprs{nft.JumpTo(translate)})
+		b.Append(c, "", marked, besideTunnel, destination(f), called[f], nft.Exprs{nft.JumpTo(translate)})
 		b.translateByClass(translate, slices.Concat(source(f), pools[f]), func(t translation) nft.Exprs { return t.to(a) })
 	}
 }

@@ -80,35 +80,51 @@ func (c *Cluster) nodeCallStep() upkeep.Step {
 }
 
 // endOutdatedCalls reads netfilter's connections only if the change of the rules can concern one.
-// A new host port concerns only UDP, because a TCP connection stays with the process that has accepted it.
 func (c *Cluster) endOutdatedCalls(was, now ruleset.Rules) error {
-	returned := map[netip.Addr]bool{} // to the tunnel
-	for _, a := range was.NodeCalls.Nodes {
-		_, isTunnelled := c.nodeRoutes[netip.PrefixFrom(a, a.BitLen())]
-		if _, stays := slices.BinarySearchFunc(now.NodeCalls.Nodes, a, netip.Addr.Compare); isTunnelled && !stays {
-			returned[a] = true
-		}
-	}
+	returned := c.returnedToTunnel(was.NodeCalls, now.NodeCalls)
+	newPorts := newUDPHostPorts(was.NodeCalls, now.NodeCalls)
 
-	newPorts := map[workload.Frontend]bool{}
-	for _, h := range now.NodeCalls.HostPorts {
-		if _, known := slices.BinarySearchFunc(was.NodeCalls.HostPorts, h, workload.Frontend.Compare); !known && h.Proto == types.ProtoUDP {
-			newPorts[h] = true
-		}
-	}
-
-	hasMoved := len(was.NodeCalls.Nodes) > 0 && !slices.Equal(was.Tunnel.Local, now.Tunnel.Local)
-	if len(returned) == 0 && len(newPorts) == 0 && !hasMoved {
+	// The former ends are not known after a start, so the node may have lost one meanwhile.
+	mayHaveMoved := len(was.NodeCalls.Nodes) > 0 && !slices.Equal(was.Tunnel.Local, now.Tunnel.Local)
+	if len(returned) == 0 && len(newPorts) == 0 && !mayHaveMoved {
 		return nil
 	}
 
 	return nfct.DeleteIf(func(e nfct.Entry) bool {
 		pod, source := e.Original.From.Addr(), e.Reply.To.Addr()
-		server := e.Reply.From
 		if source == pod || !anyContains(c.cfg.Pools, pod) {
 			return false
 		}
-		hasLostSource := !c.kernel.has(source) && slices.Contains(was.NodeCalls.Nodes, server.Addr())
-		return returned[server.Addr()] || newPorts[workload.Frontend{Addr: server, Proto: types.Proto(e.Reply.Protocol)}] || hasLostSource
+
+		server := workload.Frontend{Addr: e.Reply.From, Proto: types.Proto(e.Reply.Protocol)}
+		node := server.Addr.Addr()
+		hasLostSource := !c.kernel.has(source) && slices.Contains(was.NodeCalls.Nodes, node)
+		return returned[node] || newPorts[server] || hasLostSource
 	})
+}
+
+// returnedToTunnel returns the nodes whose calls take the tunnel again. A deleted Node is not among them,
+// because its machine is outside now, and its calls can go on.
+func (c *Cluster) returnedToTunnel(was, now ruleset.NodeCalls) map[netip.Addr]bool {
+	returned := map[netip.Addr]bool{}
+	for _, a := range was.Nodes {
+		_, isTunnelled := c.nodeRoutes[netip.PrefixFrom(a, a.BitLen())]
+		_, stays := slices.BinarySearchFunc(now.Nodes, a, netip.Addr.Compare)
+		if isTunnelled && !stays {
+			returned[a] = true
+		}
+	}
+	return returned
+}
+
+// newUDPHostPorts leaves out TCP, because such a connection stays with the process that has accepted it.
+func newUDPHostPorts(was, now ruleset.NodeCalls) map[workload.Frontend]bool {
+	added := map[workload.Frontend]bool{}
+	for _, h := range now.HostPorts {
+		_, isKnown := slices.BinarySearchFunc(was.HostPorts, h, workload.Frontend.Compare)
+		if !isKnown && h.Proto == types.ProtoUDP {
+			added[h] = true
+		}
+	}
+	return added
 }
